@@ -56,6 +56,7 @@ extension CacheState {
   package mutating func beginRound(atMilliseconds now: Int64) -> Round {
     var round = Round(answers: answers, reports: found, deletions: Array(ownDeletions.prefix(bounds.batchKeys)))
     ownDeletions.removeFirst(round.deletions.count)
+    isSendingFound = !found.isEmpty
     answers = []
     found = []
     for place in round.reports.indices {
@@ -102,6 +103,7 @@ extension CacheState {
     if refusedHits.count > Self.maxRefusedHits { refusedHits = [] }
     refusedHits.formUnion(refused)
     sending.removeAll(keepingCapacity: true)
+    isSendingFound = false
   }
 
   private func mayBeDeleted(_ key: Bytes) -> Bool {
@@ -126,6 +128,12 @@ extension CacheState {
 
   package var hasRoomForAdoption: Bool { found.count < bounds.batchKeys }
   package var hasAdoptions: Bool { !found.isEmpty }
+
+  /// Whether the sidecar has got all blobs that the listing has found; nil while some are on their way.
+  package var isListingDelivered: Bool? {
+    if isListingOwed { return false }
+    return hasAdoptions || isSendingFound ? nil : true
+  }
 
   /// For a caller that reports no uses, before a listing, while no adoption waits: no report can then predate a deletion.
   package mutating func forgetDeletions() { deleted.recently.removeAll() }

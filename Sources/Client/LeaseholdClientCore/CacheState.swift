@@ -46,6 +46,8 @@ package struct CacheState: Sendable {
   var runningUploads: [Bytes: Int] = [:]
   /// Blobs that may have no lease.
   var found: [Report] = []
+  /// The round that is under way has some of them.
+  var isSendingFound: Bool = false
   /// The uses in the round that is under way.
   var sending: [Bytes: BlobUse] = [:]
   /// Keys whose hit has rescued nothing, because another server had deleted its copy. Only `keep` rescues ours.

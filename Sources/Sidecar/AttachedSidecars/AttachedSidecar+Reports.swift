@@ -30,7 +30,7 @@ extension AttachedSidecar {
   package func hit(_ cache: SidecarCache, _ key: Bytes, hook: HookKind = .http, completion: () -> EntryCompletion)
     -> Bool
   {
-    switch cache.admitHit(KeyMark(key), tellsSize: false, at: clock.monotonicMilliseconds(), completion: completion) {
+    switch cache.admitHit(KeyMark(key), sizeBytes: nil, at: clock.monotonicMilliseconds(), completion: completion) {
     case .coalesced:
       if cache.isRankedByMember { noteCoalesced([key], in: cache) }
       return true
@@ -65,11 +65,12 @@ extension AttachedSidecar {
     var coalescedKeys: [Bytes] = []
     for (place, (key, request)) in requests.enumerated() {
       let tellsSize = if case .read = request { true } else { false }
+      let size: Int64? = request.sizeBytes
       guard tellsSize || request == .hit else {
         reports.append(Report(key: key, request: request) { collector.set(place, $0) })
         continue
       }
-      switch cache.admitHit(KeyMark(key), tellsSize: tellsSize, at: now, completion: { { collector.set(place, $0) } }) {
+      switch cache.admitHit(KeyMark(key), sizeBytes: size, at: now, completion: { { collector.set(place, $0) } }) {
       case .coalesced:
         coalescedCount += 1
         if isRankedByMember { coalescedKeys.append(key) }
@@ -161,7 +162,8 @@ extension AttachedSidecar {
     let now = clock.monotonicMilliseconds()
     for (place, outcome) in outcomes.enumerated() {
       let key = batch.message.keys[place]
-      let lease = outcome.lease(revision: revision, issuedAt: batch.sentAtMilliseconds)
+      var lease = outcome.lease(revision: revision, issuedAt: batch.sentAtMilliseconds)
+      lease?.size = cache.toldSize(of: key, after: batch.message.requests[place], at: now)
       if let completion = batch.completions[place] {
         if let lease { cache.remember(KeyMark(key), lease, policyNumber: cache.policyNumber, at: now) }
         completion(outcome.result)
@@ -179,6 +181,13 @@ extension AttachedSidecar {
 extension SidecarCache {
   /// Without a root here, the member chooses what goes for space. It needs the hits within their window too.
   fileprivate var isRankedByMember: Bool { hasLimitOnSpace && janitor == nil }
+
+  /// The member knows at least this size. A larger download has to reach it, and so has the first one after an upload without a size.
+  fileprivate func toldSize(of key: Bytes, after request: EntryRequest, at now: Int64) -> CompactSize {
+    if let sizeBytes = request.sizeBytes { return CompactSize(sizeBytes) }
+    let earlier: CompactSize? = request.upload == nil ? cover(of: KeyMark(key), at: now)?.size : nil
+    return earlier ?? CompactSize()
+  }
 }
 
 extension Downlink.Outcome {

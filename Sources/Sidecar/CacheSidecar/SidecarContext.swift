@@ -32,7 +32,9 @@ package final class SidecarContext: Sendable {
   }
 
   func planner(of cache: SidecarCache, at now: StoreMoment) -> EntryPlanner {
-    EntryPlanner(layout: layout, policy: cache.policy, now: now)
+    var planner = EntryPlanner(layout: layout, policy: cache.policy, now: now)
+    if case .marked(let list) = cache.firstList.withLock({ $0 }) { planner.firstList = list }
+    return planner
   }
 
   func planner(of cache: SidecarCache) async throws(SidecarStoreError) -> EntryPlanner {

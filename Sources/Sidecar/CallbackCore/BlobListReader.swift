@@ -227,7 +227,8 @@ package struct BlobListReader: Sendable {
       switch written {
       case .integer(let seconds): Double(seconds) * 1_000
       case .number(let seconds): seconds * 1_000
-      case .text(let text): TimestampText.milliseconds(inAnyZone: text).map { Double($0) }
+      case .text(let text):
+        Double(text).map { $0 * 1_000 } ?? TimestampText.milliseconds(inAnyZone: text).map { Double($0) }
       default: nil
       }
     if let time, time > 0, time <= Double(start.wallMilliseconds + Self.futureMilliseconds) { return Int64(time) }

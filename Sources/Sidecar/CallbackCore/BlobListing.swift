@@ -46,6 +46,8 @@ package struct BlobListing: Sendable {
   private var phase = Phase.idle
   private var unadopted: ArraySlice<BlobListReader.Blob> = []
   private var isReaderWaiting = false
+  /// What the sidecar is told after the last adoption.
+  private var closing: ListStage?
   private var pauses = Backoff(firstMilliseconds: 1_000, longestMilliseconds: 300_000)
   private var dueMilliseconds = Int64.min
   private var notBeforeMilliseconds = Int64.min
@@ -81,6 +83,7 @@ package struct BlobListing: Sendable {
   mutating func begin(_ rules: inout CacheState, atMilliseconds now: Int64) -> Bool {
     guard case .idle = phase, now >= notBeforeMilliseconds, rules.isSubscribed else { return false }
     guard rules.needsListing || now >= dueMilliseconds, unadopted.isEmpty, !rules.hasAdoptions else { return false }
+    closing = nil
     rules.forgetDeletions()
     rules.beginListing(atMilliseconds: now)
     phase = .asked
@@ -128,6 +131,13 @@ package struct BlobListing: Sendable {
     return false
   }
 
+  /// Returns it once for a list that is complete or given up, when the sidecar has all its blobs.
+  mutating func takeClosing(_ rules: CacheState) -> ListStage? {
+    guard case .idle = phase, unadopted.isEmpty, let isDelivered = rules.isListingDelivered else { return nil }
+    let stage: ListStage? = closing.take()
+    return isDelivered ? stage : nil
+  }
+
   mutating func end(_ ending: Ending, atMilliseconds now: Int64) {
     defer { phase = .idle }
     notBeforeMilliseconds = now + pauses.firstMilliseconds
@@ -147,6 +157,7 @@ package struct BlobListing: Sendable {
       giveUp(.init(reason, remedy: "send it as it is, as the header Accept-Encoding asks"))
     case .complete:
       do { try reader.finish() } catch { return fail(error, atMilliseconds: now) }
+      closing = .end
       lastProblem = reader.unusableElements
       remarks = reader.remarks
       listedBytes = reader.sumBytes
@@ -157,11 +168,13 @@ package struct BlobListing: Sendable {
   mutating func fail(_ problem: CallbackReport.Problem, atMilliseconds now: Int64) {
     giveUp(problem)
     unadopted = []
+    closing = nil
     if !hasLastFailed { dueMilliseconds = min(dueMilliseconds, now + pauses.nextMilliseconds()) }
     hasLastFailed = true
   }
 
   private mutating func giveUp(_ problem: CallbackReport.Problem) {
+    closing = .absent
     lastProblem = problem
     remarks = []
     if case .reading = phase { phase = .givenUp }

@@ -25,6 +25,7 @@ package enum CallbackEvent: Sendable {
   case listingBegan(BlobListReader.Start)
   case listed([UInt8])
   case listingEnded(BlobListing.Ending)
+  case closingFailed(reason: String)
   /// No further call begins.
   case stopping
 }
@@ -45,6 +46,8 @@ package enum CallbackAction: Hashable, Sendable {
   case send(lines: [String], adoptions: [CacheState.Report])
   /// Ask the server for its blobs. Answer with `listingBegan`, with `listed` for each part, and with `listingEnded`.
   case list
+  /// Tell the sidecar how the list has ended. Answer with `closingFailed` if that fails.
+  case closeList(ListStage)
   /// The answer to `listed`.
   case readOn(Bool)
   /// End the stream. The next one brings all open events at once.

@@ -58,6 +58,7 @@ package struct CallbackState: Sendable {
       if ending.isAnswer { noteAnswer(at: now) }
       listing.end(ending, atMilliseconds: now)
       updateReport(at: now, into: &actions)
+    case .closingFailed(let reason): failAdoptions(reason, at: now)
     case .stopping: isStopping = true
     }
     if hasServer, !isStopping { askServer(at: now, into: &actions) }
@@ -98,6 +99,7 @@ package struct CallbackState: Sendable {
 
   private mutating func tellSidecar(at now: Int64, into actions: inout [CallbackAction]) {
     if let goesOn = listing.adopt(&queue.rules, atMilliseconds: now) { actions.append(.readOn(goesOn && !isStopping)) }
+    if let stage = listing.takeClosing(queue.rules) { actions.append(.closeList(stage)) }
     let isDue = rounds.isOver(measuresDisk ? Self.diskMilliseconds : CallbackReport.intervalMilliseconds, at: now)
     guard let round = queue.beginRound(isDue: isDue, atMilliseconds: now) else { return }
     var lines = EventAnswer.lines(of: round.answers)
@@ -113,12 +115,16 @@ package struct CallbackState: Sendable {
     let hadAdoptions = queue.round?.reports.isEmpty == false
     switch outcome {
     case .answersFailed(let reason) where hadAdoptions, .adoptionsFailed(let reason):
-      let remedy = "the sidecar tries again by itself"
-      listing.fail(.init("the listed blobs cannot get their leases: \(reason)", remedy: remedy), atMilliseconds: now)
+      failAdoptions(reason, at: now)
     case .answersFailed, .complete: break
     }
     let areAnswersSent = if case .answersFailed = outcome { false } else { true }
     queue.endRound(areAnswersSent: areAnswersSent)
+  }
+
+  private mutating func failAdoptions(_ reason: String, at now: Int64) {
+    let remedy = "the sidecar tries again by itself"
+    listing.fail(.init("the listed blobs cannot get their leases: \(reason)", remedy: remedy), atMilliseconds: now)
   }
 
   // MARK: Doctor and the log

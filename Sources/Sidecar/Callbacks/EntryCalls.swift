@@ -21,6 +21,8 @@ struct EntryCalls: Sendable {
     _ = try await api.ask("POST", path, "", ByteBuffer(bytes: writer.bytes))
   }
 
+  func tell(_ stage: ListStage) async throws(LocalAPI.Failure) { _ = try await api.ask("POST", path, stage.query) }
+
   /// Whether one of the first entries is live, and has a size. One without a size may come from a request that has missed.
   func hasBlobs() async throws(LocalAPI.Failure) -> Bool {
     let page = try LocalAPI.value(try await api.ask("GET", path, "limit=\(Self.entriesAtOnce)"))

@@ -76,6 +76,7 @@ actor RunningCallback {
       spawn { [server] in await $0.step(.called(order, await server.post(order.callBody, to: "/evict"))) }
     case .send(let lines, let adoptions): spawn { await $0.sendRound(lines, adoptions) }
     case .list: listing = spawn { await $0.list() }
+    case .closeList(let stage): spawn { await $0.closeList(stage) }
     case .readOn(let goesOn): waitingReader.take()?.resume(returning: goesOn)
     case .resubscribe: stream?.finish()
     case .dropConnections: server = ServerCalls(socketPath: settings.socketPath)
@@ -105,8 +106,16 @@ actor RunningCallback {
     var hasEntries = false
     do { hasEntries = try await entries.hasBlobs() } catch { note(error) }
     step(.listingBegan(.init(wallMilliseconds: site.clock.wallMilliseconds(), hasEntries: hasEntries)))
+    do { try await entries.tell(.begin) } catch {
+      note(error)
+      return step(.listingEnded(.notBegun))
+    }
     let spool = ListSpool(folder: site.dataDirectory)
     step(.listingEnded(await spool.list(cache, at: server) { await self.take(listed: $0) }))
+  }
+
+  private func closeList(_ stage: ListStage) async {
+    do { try await entries.tell(stage) } catch { step(.closingFailed(reason: error.description)) }
   }
 
   private func take(listed bytes: [UInt8]) async -> Bool {

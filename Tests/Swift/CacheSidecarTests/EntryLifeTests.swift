@@ -31,9 +31,9 @@ import Testing
     #expect(try await fixture.record("k")?.sizeBytes == 7)
     #expect(fixture.sidecar.totals(of: fixture.cache).totals.liveBytes == 7)
     let transitions = fixture.node.committedTransitions
-    for _ in 0..<100 { #expect(await read(8) == .coalesced) }
+    for _ in 0..<100 { #expect(await read(6) == .coalesced) }
     fixture.node.advance(milliseconds: 1_001)
-    #expect(await read(8) == .renewed)
+    #expect(await read(6) == .renewed)
     #expect(fixture.node.committedTransitions == transitions)
     #expect(try await fixture.record("k")?.sizeBytes == 7)
     #expect(await fixture.perform([("new", .read(sizeBytes: 5))]) == [.registered])

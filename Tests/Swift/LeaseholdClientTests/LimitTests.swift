@@ -51,6 +51,18 @@ import TextFormats
     #expect(try await store.keys().filter { $0.hasSuffix("used") } == used)
   }
 
+  @Test("After a restore, an entry that the first listing lacks stops counting")
+  func restore() async throws {
+    try await node.start()
+    try await node.call("POST", "/v1/caches/blobs/entries", #"[{"key":"gone","size":1},{"key":"kept","size":1}]"#)
+    node.kill()
+    try await node.start(flags: ["--force-new-cluster"])
+    await store.write(blob, to: "kept")
+    try await running(cache(on: store)) {
+      try await until { try await node.entries() == ["gone 0", "kept \(blob.count)"] }
+    }
+  }
+
   @Test("A store with slow deletions gets sixteen at once, and returns below its limit")
   func slowStore() async throws {
     try await node.start(policy: "ttl=7d,size=1MB")

@@ -47,18 +47,21 @@ extension KeyMark: ExpressibleByStringLiteral {
     #expect(coalescer.hit("k", at: 12) == .coalesced)
   }
 
-  @Test("A hit with a size is looked up if the entry has none")
+  @Test("A hit with a size is looked up if the entry has none, or a smaller one")
   func sizes() {
     var coalescer = HitCoalescer(memoryMilliseconds: 100, now: 0)
     var unsized = lease(issuedAt: 0)
     unsized.lacksSize = true
     coalescer.remember("k", unsized, at: 0)
     #expect(coalescer.hit("k", at: 1) == .coalesced)
-    #expect(coalescer.hit("k", tellsSize: true, at: 1) == .renew(nil, number: 0))
-    #expect(coalescer.hit("k", tellsSize: true, at: 1) == .join(number: 0))
-    coalescer.remember("k", lease(revision: 2, issuedAt: 0), at: 1)
+    #expect(coalescer.hit("k", sizeBytes: 5, at: 1) == .renew(nil, number: 0))
+    #expect(coalescer.hit("k", sizeBytes: 5, at: 1) == .join(number: 0))
+    var sized = lease(revision: 2, issuedAt: 0)
+    sized.size = CompactSize(5)
+    coalescer.remember("k", sized, at: 1)
     coalescer.finish("k")
-    #expect(coalescer.hit("k", tellsSize: true, at: 1) == .coalesced)
+    #expect(coalescer.hit("k", sizeBytes: 5, at: 1) == .coalesced)
+    #expect(coalescer.hit("k", sizeBytes: 6, at: 1) == .renew(nil, number: 0))
   }
 
   @Test("Hits during a renewal join it")

@@ -25,6 +25,7 @@ struct BlobAdopter {
   /// Returns whether the listing is complete.
   private func list() async -> Bool {
     context.state.change { $0.beginListing(atMilliseconds: context.nowMilliseconds) }
+    guard await tell(.begin) else { return false }
     let hasAdvanced = Atomic(false)
     let listing = context.store.list { blob in
       try await adopt(blob)
@@ -37,7 +38,21 @@ struct BlobAdopter {
         "the store is slow to list its blobs", reason: "no blob for \(Self.stallSeconds) s", level: .warning)
     }
     guard !Task.isCancelled, case .success? = listing.change({ $0 }) else { return false }
-    return true
+    guard await context.state.wait(until: { $0.isListingDelivered != nil }) else { return false }
+    // Otherwise the next listing is owed already.
+    guard context.state.change({ $0.isListingDelivered }) != false else { return true }
+    return await tell(.end)
+  }
+
+  /// Returns false if the listing has to be repeated.
+  private func tell(_ stage: ListStage) async -> Bool {
+    do {
+      try await context.calls.tell(stage)
+      return true
+    } catch {
+      context.problems.note(error)
+      return !error.isPassing
+    }
   }
 
   private func adopt(_ blob: StoredBlob) async throws {

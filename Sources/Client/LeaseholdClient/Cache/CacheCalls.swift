@@ -37,6 +37,10 @@ struct CacheCalls: Sendable {
 
   func evict(_ key: Bytes) async throws(LeaseholdError) { _ = try await send("DELETE", toEntry: key) }
 
+  func tell(_ stage: ListStage) async throws(LeaseholdError) {
+    _ = try await sidecar.send("POST", "\(cachePath)/entries?\(stage.query)")
+  }
+
   /// Nil if there is no such entry.
   private func send(_ method: String, toEntry key: Bytes) async throws(LeaseholdError) -> JSONValue? {
     do {

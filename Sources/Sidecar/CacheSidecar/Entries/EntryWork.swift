@@ -19,6 +19,8 @@ struct EntryWork: Sendable {
   var refs: [Bytes] = []
   /// Whether the entry's size is unknown, as far as this sidecar knows.
   var lacksSize = false
+  /// See `HitCoalescer.doubtSize`.
+  var doubtsSize = false
   var size = CompactSize()
   var hasOwnTTL = false
   /// Nil if the entry had no lease, or if the store would have to be asked.

@@ -65,7 +65,7 @@ package final class RequestBatcher: Sendable {
     at now: Int64, into works: inout [EntryWork], completion: () -> EntryCompletion
   ) -> Bool {
     let policyNumber = cache.policyNumber
-    switch cache.admitHit(mark, tellsSize: sizeBytes != nil, at: now, completion: completion) {
+    switch cache.admitHit(mark, sizeBytes: sizeBytes, at: now, completion: completion) {
     case .coalesced: return true
     case .joined: return false
     case .mustRenew(let known):
@@ -105,6 +105,7 @@ package final class RequestBatcher: Sendable {
       }
       if batch.isEmpty { return }
       do {
+        try await noteLists(in: batch)
         await process(try await twins(of: batch))
         await process(batch)
       } catch {
@@ -113,15 +114,25 @@ package final class RequestBatcher: Sendable {
     }
   }
 
+  private func noteLists(in batch: [EntryWork]) async throws(SidecarStoreError) {
+    var noted: SidecarCache?
+    for place in batch.indices where batch[place].cache !== noted && batch[place].request.isAdoption {
+      noted = batch[place].cache
+      try await FirstList(of: batch[place].cache, context).take(.blobs)
+    }
+  }
+
   private func process(_ batch: [EntryWork]) async {
     var open = batch
+    var later = LaterRequests()
     var lostRoundCount = 0
     while !open.isEmpty, lostRoundCount < Self.maxLostRounds {
       let plans = await plan(open)
       let lost = await carryOut(plans)
       if !lost.isEmpty { lostRoundCount += 1 }
-      open = lost + plans.later
+      open = lost + later.nextRound(after: plans.later)
     }
+    while case let rest = later.nextRound(after: []), !rest.isEmpty { open += rest }
     for work in open { finish(work, .failure(.unavailable("too many changes of this entry at the same time"))) }
     await renewNarInfos(ofArchivesIn: batch)
   }
@@ -209,7 +220,8 @@ package final class RequestBatcher: Sendable {
           work.age = times[index].flatMap { time in
             stored.record.map { LeaseAge(time, $0, work.key, stored.marker, aging, at: steady) }
           }
-          if work.request.latenessMilliseconds != nil {
+          let mayRankAnew: Bool = work.request.isAdoption && stored.record.map(planner.mayRankAnew) == true
+          if work.request.latenessMilliseconds != nil || mayRankAnew {
             stored.leaseDeadlineMilliseconds = times[index]?.deadlineMilliseconds ?? stored.marker?.deadlineMilliseconds
             aging.date(&stored)
           }
@@ -231,7 +243,8 @@ package final class RequestBatcher: Sendable {
     var work = given
     work.known = nil
     work.take(stored.record)
-    switch planner.plan(work.request, stored, newLease: context.leaseNumbers.next()) {
+    if stored.record?.sizeBytes ?? 0 > 0 { updateDoubt(of: &work) }
+    switch planner.plan(work.request, stored, newLease: context.leaseNumbers.next(), doubtsSize: work.doubtsSize) {
     case .answer(let outcome): finish(work, .success(outcome))
     case .renew(let renewal):
       if work.completion != nil, work.cache.isFresh(work.mark, markerRevision: renewal.markerRevision, at: now) {
@@ -249,6 +262,15 @@ package final class RequestBatcher: Sendable {
     case .revive(let candidate):
       work.take(candidate.after)
       plans.revivals.append((work, candidate))
+    }
+  }
+
+  /// For an entry that has a size. See `HitCoalescer.doubtSize`.
+  private func updateDoubt(of work: inout EntryWork) {
+    if work.request.sizeBytes != nil {
+      if work.cache.endDoubt(ofSizeOf: work.mark) { work.doubtsSize = true }
+    } else if work.request.upload != nil {
+      work.cache.doubtSize(of: work.mark)
     }
   }
 

@@ -18,6 +18,7 @@ package final class SidecarCache: Sendable {
   let unreadActions = Bell()
   package let earlyEnds = Mutex(EarlyEnds())
   let limitNews = Mutex(LimitNews())
+  let firstList = Mutex(FirstList.Memory.none)
   /// Only the sidecar that keeps a limit knows its trouble.
   package let limitTrouble = Mutex(LimitTrouble())
   /// Whether a key that begins with `./` has been seen, and when to search the store for one next.
@@ -177,10 +178,10 @@ package final class SidecarCache: Sendable {
   func prefetch(_ key: KeyMark) { shard(key).state.withLock { $0.coalescer.prefetch(key) } }
 
   package func admitHit(
-    _ key: KeyMark, tellsSize: Bool, at now: Int64, completion: () -> EntryCompletion
+    _ key: KeyMark, sizeBytes: Int64?, at now: Int64, completion: () -> EntryCompletion
   ) -> Admission {
     shard(key).state.withLock { state in
-      switch state.coalescer.hit(key, tellsSize: tellsSize, at: now) {
+      switch state.coalescer.hit(key, sizeBytes: sizeBytes, at: now) {
       case .coalesced:
         state.coalescedCount += 1
         return .coalesced
@@ -240,6 +241,11 @@ package final class SidecarCache: Sendable {
     }
     if wasCovered { revocations.load()?.tell(key) }
   }
+
+  /// See `HitCoalescer.doubtSize`.
+  func doubtSize(of key: KeyMark) { shard(key).state.withLock { $0.coalescer.doubtSize(of: key) } }
+
+  func endDoubt(ofSizeOf key: KeyMark) -> Bool { shard(key).state.withLock { $0.coalescer.endDoubt(ofSizeOf: key) } }
 
   /// See `HitCoalescer.noteVictims`.
   func noteVictims(usedAt time: Int64) {

@@ -1,5 +1,6 @@
 import Keyspace
 import Primitives
+import SidecarCore
 
 /// A restored store hands out sequence numbers again that subscribers have seen for other events. So subscribers are told
 /// a new epoch. The journal keeps its own, because the positions of the subscribers stay valid.
@@ -18,12 +19,18 @@ extension JournalWriter {
     if let restoredRevision, case let revision = stored?.modRevision ?? 0, revision <= restoredRevision {
       try await repair()
       let epoch = String(max(1, UInt32(truncatingIfNeeded: context.clock.random())), radix: 16)
-      _ = try await context.store.commit([
-        Transition(comparisons: [.isAt(key, revision: revision)], operations: [.put(PutRequest(key, Bytes(epoch)))])
-      ])
+      let marks: [PutRequest] = context.caches.keys.sorted().map {
+        PutRequest(context.layout.restoreMark(of: $0), RestoreMark.awaitingList.encoded())
+      }
+      for put in marks + [PutRequest(key, Bytes(epoch))] {
+        _ = try await context.store.commit([
+          Transition(comparisons: [.isAt(key, revision: revision)], operations: [.put(put)])
+        ])
+      }
       stored = try await context.store.get([key])[0]
     }
     guard let stored else { return }
+    try await FirstList.open(context)
     guard let epoch = stored.value.text.flatMap({ UInt32($0, radix: 16) }) else {
       throw .refused("the epoch in \(key) cannot be read")
     }

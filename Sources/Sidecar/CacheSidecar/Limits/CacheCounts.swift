@@ -52,6 +52,15 @@ final class CacheCounts: Sendable {
     followed.withLock { $0[cache.name]?.awaitedRevision = revision }
   }
 
+  /// The size stays unknown until it has all that other sidecars have changed so far.
+  func countAgain(_ cache: SidecarCache) {
+    followed.withLock { followed in
+      guard let former = followed[cache.name] else { return }
+      former.task.cancel()
+      followed[cache.name] = Followed(task: Task { await self.keepFollowing(cache) })
+    }
+  }
+
   /// Takes the caches that have a limit now.
   func follow(_ names: Set<String>) {
     if !hasOtherSidecars, !context.clock.isAlone,

@@ -111,6 +111,9 @@ final class IdleOrders: Sendable {
     states.withLock { [now] in $0[cache.name]?.order?.front(count, at: now) ?? [] }
   }
 
+  /// The next round needs a new walk.
+  func drop(orderOf cache: SidecarCache) { states.withLock { $0[cache.name]?.order = nil } }
+
   /// A round has used the order.
   func endRound(of cache: SidecarCache) {
     states.withLock { age(&$0[cache.name, default: State()], of: cache) }

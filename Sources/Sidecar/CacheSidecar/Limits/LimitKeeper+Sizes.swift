@@ -23,6 +23,7 @@ extension LimitKeeper {
     var outcome = EvictionRounds.Outcome()
     if isShrinking || bytes > marks.highBytes {
       context.clock.gate?.wake()
+      if try await waitsForList(of: cache, bytes: bytes) { return }
       let goal = SpaceGoal.size(cache: cache.name, bytes: bytes, bytes > marks.highBytes ? marks : marks.whileShrinking)
       outcome = try await rounds.evict(for: goal)
       if let plan = outcome.plan { cache.janitor?.usage.withLock { $0.kept = plan.kept[cache.name] } }

@@ -16,6 +16,9 @@ final class LimitKeeper: Sendable {
     var growth = GrowthWatch()
     /// When to warn that no disk is reported.
     var reminderMilliseconds: Int64?
+    /// After a restore: the size at the last look, and since when a server is there, by the store's clock.
+    var restoredBytes: Int64?
+    var serverSinceMilliseconds: Int64?
   }
 
   /// Reports may come much faster, and a round should have several victims.

@@ -2,25 +2,33 @@ import Keyspace
 import Primitives
 
 extension EntryPlanner {
-  /// Handles the import of an entry that is already known: only its size and its rank may change, and the lease stays.
+  /// Handles a report about a known entry that is not a new use: only its size may change.
   func planSize(_ registration: EntryRegistration, _ stored: StoredEntry, _ record: EntryRecord) -> EntryPlan {
+    let after: EntryRecord = sized(record, by: registration)
+    return after == record ? .answer(.known) : planWriting(after, by: registration, stored, record)
+  }
+
+  func sized(_ record: EntryRecord, by registration: EntryRegistration) -> EntryRecord {
     var after = record
     if let size = registration.sizeBytes, takesSize(of: registration, record) { after.sizeBytes = size }
-    // The report of an upload between the last use and the registration was lost, as in a restore.
-    if let written = registration.writtenMilliseconds, let used = record.lastUse?.at.wallMilliseconds,
-      used < written, written <= record.registeredAtMilliseconds
-    {
-      after.lastUse?.at.wallMilliseconds = written
-    }
-    if after == record { return .answer(.known) }
-    let change = EntryChange(
-      entry: stored.entry, before: record, after: after,
+    return after
+  }
+
+  /// Writes the record of a live entry, whose lease stays.
+  func rewriting(_ stored: StoredEntry, as after: EntryRecord) -> EntryChange {
+    EntryChange(
+      entry: stored.entry, before: stored.record, after: after,
       comparisons: [.isAt(layout.record(stored.entry), revision: stored.recordRevision)],
       operations: [stored.writing(after, layout)])
+  }
+
+  func planWriting(
+    _ after: EntryRecord, by registration: EntryRegistration, _ stored: StoredEntry, _ record: EntryRecord
+  ) -> EntryPlan {
     var terms = policy.terms(for: stored.entry.key, record)
     // An import is not a use, so the lease is not remembered. A value above 0 marks it as adopted.
     terms.idleMilliseconds = max(1, registration.idleMilliseconds ?? 1)
-    return .change(change, .known, lease: stored.lease, terms: terms)
+    return .change(rewriting(stored, as: after), .known, lease: stored.lease, terms: terms)
   }
 
   /// A listing knows a blob as it was `idle` ago, so a report since then is newer. It gives 0 for a size that it does not know.

@@ -175,6 +175,8 @@ package struct EntryPlanner: Sendable {
 
   /// The time of the uses that are planned.
   package var now: StoreMoment
+  /// Set while adopted blobs belong to the first list after a restore.
+  package var firstList: RestoreMark.Listing?
 
   package init(layout: StoreLayout, policy: CachePolicy, now: StoreMoment) {
     self.layout = layout
@@ -183,13 +185,16 @@ package struct EntryPlanner: Sendable {
   }
 
   /// `newLease` is a fresh ID, used if the step grants a lease.
-  package func plan(_ request: EntryRequest, _ stored: StoredEntry, newLease: LeaseID) -> EntryPlan {
+  /// - Parameter doubtsSize: the known size may be that of an earlier upload. See `HitCoalescer.doubtSize`.
+  package func plan(
+    _ request: EntryRequest, _ stored: StoredEntry, newLease: LeaseID, doubtsSize: Bool = false
+  ) -> EntryPlan {
     guard let record = stored.record else { return planAbsent(request, stored, newLease: newLease) }
     switch (record.state, request) {
     case (_, .register(let registration)) where registration.lateUse != nil:
       return planLateUse(registration, stored, record, newLease: newLease)
     case (.live, .register(let registration)) where registration.idleMilliseconds != nil:
-      return planSize(registration, stored, record)
+      return planListed(registration, stored, record, newLease: newLease)
     case (.evicting, .register(let registration)) where registration.idleMilliseconds != nil:
       return .answer(.evicting)
     case (.live, .register(let registration)):
@@ -206,7 +211,8 @@ package struct EntryPlanner: Sendable {
     case (_, .hit), (_, .touch), (_, .renew):
       return planHit(telling: EntryRegistration(), stored, record, newLease: newLease)
     case (_, .read(let size)):
-      let told = EntryRegistration(sizeBytes: record.sizeBytes == 0 ? size : nil)
+      // A smaller download may have been broken off.
+      let told = EntryRegistration(sizeBytes: size > record.sizeBytes || doubtsSize ? size : nil)
       return planHit(telling: told, stored, record, newLease: newLease)
     case (.evicting(let sequence, _), .register(let registration)):
       // The blob is in the cache again, whoever deleted the old one, so this is a new generation.
@@ -277,6 +283,7 @@ package struct EntryPlanner: Sendable {
     _ registration: EntryRegistration, _ stored: StoredEntry, _ record: EntryRecord, newLease: LeaseID, isWritten: Bool
   ) -> EntryPlan {
     var after = Self.updated(record, by: registration)
+    if isWritten { after.acknowledged = false }
     let outcome: EntryOutcome = isWritten && after != record ? .updated : .renewed
     // Some servers report each read as an upload, so only the first one after a cancelled eviction costs a write.
     let followsUpload =

@@ -3,7 +3,7 @@ import Primitives
 /// A request that concerns one entry.
 package enum EntryRequest: Hashable, Sendable {
   case hit
-  /// A hit that includes the blob's size, which is used if none is known.
+  /// A hit that includes the blob's size, which replaces a smaller one.
   case read(sizeBytes: Int64)
   /// A hit that does not prove that the blob exists. Never registers.
   case renew
@@ -27,6 +27,21 @@ package enum EntryRequest: Hashable, Sendable {
   package var isAdoption: Bool {
     guard case .register(let registration) = self else { return false }
     return registration.idleMilliseconds != nil && registration.lateUse == nil
+  }
+
+  /// The registration, if it tells of an upload just now.
+  package var upload: EntryRegistration? {
+    guard case .register(let registration) = self, registration.idleMilliseconds == nil else { return nil }
+    return registration
+  }
+
+  /// The blob's size, if the request tells it.
+  package var sizeBytes: Int64? {
+    switch self {
+    case .read(let sizeBytes): sizeBytes
+    case .register(let registration): registration.sizeBytes
+    case .hit, .renew, .touch, .evict: nil
+    }
   }
 
   /// Whether it shows that reports of use arrive, and so ends a silence. Servers list their blobs and delete some also during
@@ -81,6 +96,13 @@ package struct EntryRegistration: Hashable, Sendable {
     self.ttlMilliseconds = ttlMilliseconds
     self.refs = refs
     self.labels = labels
+  }
+
+  /// One upload with the effect of this one and a later one.
+  package func followed(by later: EntryRegistration) -> EntryRegistration {
+    EntryRegistration(
+      sizeBytes: later.sizeBytes ?? sizeBytes, ttlMilliseconds: later.ttlMilliseconds ?? ttlMilliseconds,
+      refs: later.refs ?? refs, labels: later.labels ?? labels)
   }
 
   /// How long an adopted entry counts as unused for a limit on space, at this time since 1970. It is above 0, which tells

@@ -61,6 +61,7 @@ package struct HitCoalescer: Sendable {
 
   private static let renewalsPerTurnover: Int64 = 4
   private static let minCoverMilliseconds: Int64 = 1_000
+  private static let maxDoubtedSizes: Int = 4_096
 
   /// When the entries that a limit on space has taken last were used.
   private var victimsUseMilliseconds: Int64?
@@ -73,6 +74,7 @@ package struct HitCoalescer: Sendable {
   /// When a renewal, a loss or a coalesced hit was last noted; nil while the tables are empty.
   private var writtenAtMilliseconds: Int64?
   private var inFlight = OpenRenewals()
+  private var doubtedSizes: Set<KeyMark> = []
 
   /// `memoryMilliseconds` must be at least the longest window of any entry in this cache.
   package init(memoryMilliseconds: Int64, now: Int64) {
@@ -100,11 +102,12 @@ package struct HitCoalescer: Sendable {
   }
 
   /// Records one hit at `now`. `.renew` marks the key as being renewed until `finish`.
-  package mutating func hit(_ key: KeyMark, tellsSize: Bool = false, at now: Int64) -> Decision {
+  /// A hit whose size may correct the known one is looked up.
+  package mutating func hit(_ key: KeyMark, sizeBytes: Int64? = nil, at now: Int64) -> Decision {
     rotateIfDue(at: now)
     var known: RenewedLease?
     if case .renewed(let lease) = current.hit(key, at: now) ?? previous.hit(key, at: now),
-      !(tellsSize && lease.lacksSize)
+      !mayCorrect(lease, of: key, sizeBytes: sizeBytes)
     {
       if isCovered(by: lease, at: now) {
         noteWrite(at: now)
@@ -114,6 +117,22 @@ package struct HitCoalescer: Sendable {
     }
     if let number = inFlight.number(of: key) { return .join(number: number) }
     return .renew(known, number: inFlight.open(key))
+  }
+
+  private func mayCorrect(_ lease: RenewedLease, of key: KeyMark, sizeBytes: Int64?) -> Bool {
+    guard let sizeBytes else { return false }
+    return lease.lacksSize || CompactSize(sizeBytes).bytes > lease.size.bytes || doubtedSizes.contains(key)
+  }
+
+  /// An upload without a size has replaced the blob. So the next download gives the size, even a smaller one.
+  package mutating func doubtSize(of key: KeyMark) {
+    if doubtedSizes.count >= Self.maxDoubtedSizes { doubtedSizes.removeAll() }
+    doubtedSizes.insert(key)
+  }
+
+  /// Returns whether the size was in doubt.
+  package mutating func endDoubt(ofSizeOf key: KeyMark) -> Bool {
+    !doubtedSizes.isEmpty && doubtedSizes.remove(key) != nil
   }
 
   /// A full cache may replace its entries within a window. Coalesced hits are lost at a restart, and do not reach the evictor from

@@ -37,6 +37,8 @@ import Primitives
 /// | `y/NAME` | when a subscriber with `expire=` ends: `NameExpiry` | none |
 /// | `y/awaited/NAME` | when the `CallbackMark` of this callback ends: `NameExpiry` | none |
 /// | `z` | after a restore, the epoch that subscribers are told, in hex | none |
+/// | `zl/CACHE` | after a restore, until the server has listed its blobs: `RestoreMark` | none |
+/// | `id` | a random name of the store, in hex; only on etcd | none |
 /// | `format` | the version of this layout, if it is not 1 | none |
 /// | `e/NAME` | a candidate in the evictor's election; the value is not read | its session's |
 /// | `q/CACHE/SIDECAR` | whether this sidecar receives the cache's usage reports: `HearingRecord` | none |

@@ -35,7 +35,7 @@ package struct HookBatch: Sendable {
     // A reader that disconnected early reports a smaller size.
     case (.read(let size), .read(let other)): return .read(sizeBytes: max(size, other))
     case (.register(var registration), .read(let size)):
-      if registration.sizeBytes ?? 0 == 0 { registration.sizeBytes = size }
+      registration.sizeBytes = max(registration.sizeBytes ?? 0, size)
       return .register(registration)
     case (.register, .evict), (.evict, .hit), (.evict, .read), (.evict, .register): return nil
     case (.renew, .renew), (.hit, .renew), (.read, .renew), (.register, .renew): return first

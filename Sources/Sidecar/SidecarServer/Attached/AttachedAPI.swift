@@ -162,7 +162,8 @@ package struct AttachedAPI: Sendable {
       default: break
       }
     }
-    if ["hit", "hits", "entries"].contains(target.resource) { sidecar.noteUse(of: cache.name) }
+    let isAboutList: Bool = request.parameter(RegistrationsAPI.listParameter) != nil
+    if ["hit", "hits", "entries"].contains(target.resource), !isAboutList { sidecar.noteUse(of: cache.name) }
     relay(request, responder)
   }
 

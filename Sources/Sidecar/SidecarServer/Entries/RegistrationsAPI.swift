@@ -8,10 +8,13 @@ import Wire
 /// Serves `POST /v1/caches/{cache}/entries`: many registrations in one request, to adopt a cache or to upload in bulk.
 /// Each line is a JSON object, `{"key":…,"size":…,"idle":…}`, with the fields of `PUT …/entries/{key}`.
 struct RegistrationsAPI: Sendable {
+  static let listParameter: String = "list"
+
   let sidecar: Sidecar
   let links: ShareLinks
 
   func register(_ cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder) {
+    if let stage = request.parameter(Self.listParameter) { return take(stage, of: cache, request, responder) }
     var batch: KeyBatch
     do { batch = try KeyBatch(.registrations, in: request, for: cache) } catch {
       return responder.respond(error.response)
@@ -22,6 +25,26 @@ struct RegistrationsAPI: Sendable {
     }
     responder.answer { [sidecar, batch] in
       batch.namingRefusedLines(in: Self.response(to: await sidecar.perform(batch.requests, in: cache, hook: .batch)))
+    }
+  }
+
+  /// Takes the beginning or the end of a server's list of blobs. See `RestoreMark`.
+  private func take(_ stage: String, of cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder) {
+    guard ["begin", "end", "none"].contains(stage), request.body.readableBytes == 0 else {
+      return responder.respond(.problem(400, "list: write begin, end or none, and send no body", field: "list"))
+    }
+    let list = FirstList(of: cache, sidecar.context)
+    responder.answer {
+      do throws(SidecarStoreError) {
+        if stage == "end" {
+          try await list.finish()
+        } else {
+          try await list.take(stage == "begin" ? .announcement : .noList)
+        }
+        return Self.response(to: [])
+      } catch {
+        return .storeProblem(error)
+      }
     }
   }
 

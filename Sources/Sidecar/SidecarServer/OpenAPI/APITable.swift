@@ -120,8 +120,18 @@ package enum APITable {
       "POST", "/v1/caches/{cache}/entries",
       """
       Registers many entries: a JSON array of objects, or one object per line. `idle` is the number of seconds \
-      since the entry's last use. A line with `idle` does not change an entry that is already registered.
+      since the entry's last use. A line with `idle` does not renew an entry that is already registered, but replaces \
+      its size, unless that was reported within those seconds.
       """,
+      query: [
+        (
+          "list",
+          """
+          Without a body: `begin` before a server registers all its blobs with `idle`, `end` after the last one, or \
+          `none` if it cannot. After a restore, the entries that the first such list lacks stop counting.
+          """
+        )
+      ],
       jsonBody: "HitList", body: ("application/x-ndjson", "Hit"),
       [
         .json(200, "All lines are processed.", "Registrations"), bad, noCache, .problem(413, "Too many lines or refs."),

@@ -141,7 +141,7 @@ import Testing
     #expect(folded(unknown, .read(sizeBytes: 5)) == .register(EntryRegistration(sizeBytes: 5)))
     #expect(
       folded(.register(EntryRegistration(sizeBytes: 4)), .read(sizeBytes: 5))
-        == .register(EntryRegistration(sizeBytes: 4)))
+        == .register(EntryRegistration(sizeBytes: 5)))
     #expect(folded(.read(sizeBytes: 5), unknown) == unknown, "another blob")
   }
 
