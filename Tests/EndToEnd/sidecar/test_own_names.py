@@ -241,7 +241,7 @@ class ANodesCallback(BeforeTheFirstListener, Site):
 class AnotherMachinesCallback(BeforeTheFirstListener, Site):
     def setUp(self):
         super().setUp()
-        cluster = Cluster(self.space, None, tls=False)
+        cluster = Cluster(self.space, None, size=2, tls=False)
         for member in cluster.members.values():
             member.caches = ["c:ttl=7d"]
         cluster.start()

@@ -5,11 +5,13 @@ extension CachePolicy {
 
   /// Says so if the value of `size` has a number whose unit may have been forgotten.
   private static func warning(aboutSize text: String) -> String? {
-    let values = text.split(separator: ";").map { $0.split(separator: "=").last ?? "" }
-    guard let bytes = values.compactMap({ Int64($0) }).first(where: { (1..<maxTinyBytes).contains($0) }) else {
-      return nil
+    for part in text.split(separator: ";") {
+      let value: Substring = part.split(separator: "=").last ?? ""
+      guard let bytes = Int64(value), (1..<maxTinyBytes).contains(bytes) else { continue }
+      let remedy: String = "if that is not meant, write \(bytes)MB or \(bytes)GB"
+      return "size=\(part) has no unit, so it means \(bytes) bytes; \(remedy)"
     }
-    return "size=\(text) has no unit, so it means \(bytes) bytes; if that is not meant, write \(bytes)MB or \(bytes)GB"
+    return nil
   }
 
   /// Names the rules that cannot apply as they seem to be meant. Rules that cannot be read have a fault instead.
