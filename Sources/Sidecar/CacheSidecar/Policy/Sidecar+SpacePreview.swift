@@ -34,7 +34,7 @@ extension Sidecar {
       guard victims.count > largest.entries else { continue }
       // A plan for inodes does not know the sizes of its entries.
       let byMeanSize = all.bytes / max(1, all.entries) * Int64(victims.count)
-      let bytes = selections[place].countsInodes ? byMeanSize : victims.reduce(0) { $0 &+ $1.sizeBytes }
+      let bytes = selections[place].countsInodes ? byMeanSize : ByteSum(of: victims.lazy.map(\.sizeBytes)).bytes
       largest = EntryAmount(entries: Int64(victims.count), bytes: bytes)
     }
     return largest
