@@ -157,6 +157,7 @@ extension ClusterCommand {
         Console.say("Removed the member \(name), which stops by itself.")
       } else if ended.temporaryJanitors.isEmpty {
         Console.say("Nothing waits for \(name) any longer.")
+        Console.say("If its sidecar still runs, stop it, and repeat this command.")
         Console.say("If a subscriber of your own ran there, remove it with `leasehold forget`; `doctor` names it.")
       } else {
         Console.say(

@@ -1,12 +1,13 @@
 """A node with a sidecar has etcd's API at a socket unless it is given a port, and commands find that socket."""
 
+import os
 import signal
 import unittest
 from pathlib import Path
 
-from harness import wait_until
+from harness import leasehold, run, wait_until
 from shipped import CONFIG
-from test_strangers import SETTINGS, OwnMachine
+from test_strangers import AS_NOBODY, SETTINGS, OwnMachine
 
 ALONE = "--initial-cluster=default=http://localhost:2380"
 PORT = "--listen-client-urls=http://localhost:2379"
@@ -73,6 +74,12 @@ class Commands(OwnMachine):
         self.serve(["node", "--cache=c"])
         self.assert_reached("unix:default.etcd/api.sock")
         self.assertEqual("", self.typed("snapshot", "save", "b.db").stderr)
+
+    def test_another_user_is_told_that_the_socket_is_closed(self):
+        self.serve(["node", "--cache=c"])
+        self.shell(f"touch /run/program; mount --bind {os.path.abspath(leasehold())} /run/program")
+        done = run(*self.inside, *AS_NOBODY, "/run/program", "pipeline", "ls")
+        self.assertIn("this user may not open default.etcd/api.sock", done.stderr)
 
     def test_in_the_folder_of_a_node_whose_api_is_elsewhere(self):
         self.serve(["node", "--cache=c", "--sidecar-api=unix:/run/own.sock"])

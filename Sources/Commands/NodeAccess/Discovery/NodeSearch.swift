@@ -125,6 +125,9 @@ package struct NodeSearch: Sendable {
     if node.state == .starting { return "\(node.condition): \(node.remedy)" }
     guard node.place == .apiPort else { return nil }
     if facts.dataFolders.count(where: \.isUp) > 1 { return "several nodes run in this folder: choose one with --api" }
+    if let node = facts.dataFolders.first(where: { $0.state == .forbidden }) {
+      return "this user may not open \(node.apiSocket): run the command as the node's user, or give --api"
+    }
     let watched = cache.map { "no folder called \($0)" } ?? "no folder"
     return """
       no node was found in this folder or as a service, and \(watched) is being watched. If your node runs elsewhere, \
