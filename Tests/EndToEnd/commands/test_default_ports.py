@@ -43,7 +43,7 @@ class Ports(OwnMachine):
         self.serve(["node", "--cache=c", ALONE])
         self.assertEqual((set(), []), (self.ports(), self.port_findings()))
         self.assertIn("earlier", self.shell("leasehold ls"))
-        members = self.shell('etcdctl --endpoints "unix://$PWD/default.etcd/etcd.sock" member list')
+        members = self.shell("etcdctl --endpoints unix://default.etcd/etcd.sock member list")
         self.assertIn("unix://default.etcd/etcd.sock", members)
 
     def test_a_data_directory_that_is_too_deep_for_the_socket_prevents_no_start(self):
