@@ -5,8 +5,7 @@ import json
 import socket
 import unittest
 
-from checkups import wait_for_no_fault
-from harness import PKI, Node, Workspace, free_port, run, tail, wait_until
+from harness import PKI, Node, Workspace, free_port, leasehold, run, tail, wait_until
 
 FIREFOX = ["Accept-Language: en-US,en;q=0.5", "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:128.0) Gecko/20100101"]
 PROMETHEUS = ["User-Agent: Prometheus/2.51.0", "Accept: application/openmetrics-text;version=1.0.0,text/plain;q=0.5"]
@@ -75,16 +74,18 @@ class Pages(unittest.TestCase):
             self.assertIn("--sidecar-host-whitelist evil.example", detail)
 
     def test_a_write_without_an_origin_comes_from_a_program(self):
-        node = self.start()
+        self.start()
         deno = ["Accept-Language: *", "User-Agent: Deno/2.9.0"]
         swift = ["Accept-Language: en-US", "User-Agent: server (unknown version) curl/7.88.1"]
         for key, headers in (("deno", deno), ("swift", swift), ("powershell", FIREFOX[1:])):
             self.assertEqual(201, self.ask(f"/v1/caches/c/hit/{key}", *headers, method="POST", host="leasehold")[0])
         for origin in (f"http://evil.example:{self.port}", "null"):
             self.refusal("/v1/caches/c/hit/page", *FIREFOX, f"Origin: {origin}", method="POST", host="evil.example")
-        self.assertEqual({"deno", "swift", "powershell"}, set(node.entries("c")))
-        self.space.own(node.subscribe("server")).expect("hello")
-        wait_for_no_fault(node)
+        entries = json.loads(self.ask("/v1/caches/c/entries")[1])["entries"]
+        self.assertEqual({"deno", "swift", "powershell"}, {entry["key"] for entry in entries})
+        self.assertEqual(204, self.ask("/v1/events?name=server&wait=1ms")[0])
+        doctor = run(leasehold(), "doctor", "--api", f"127.0.0.1:{self.port}")
+        self.assertEqual(0, doctor.returncode, doctor.stdout)
 
     def test_programs_and_pages_of_this_machine_notice_nothing(self):
         self.start()

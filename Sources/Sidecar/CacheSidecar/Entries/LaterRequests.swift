@@ -11,13 +11,15 @@ struct LaterRequests {
     var works: Deque<EntryWork> = []
     var portion: Int = 1
 
-    /// Uploads that follow each other become one.
+    /// Uploads that follow each other become one. A report that repeats the one before needs no commit, and counts as a hit.
     mutating func next() -> EntryWork? {
       guard var work = works.popFirst() else { return nil }
       guard var upload = work.request.upload else { return work }
       var completions: [EntryCompletion?] = [work.completion]
       while let later = works.first, let laterUpload = later.request.upload {
-        upload = upload.followed(by: laterUpload)
+        let merged: EntryRegistration = upload.followed(by: laterUpload)
+        if merged == upload { break }
+        upload = merged
         completions.append(later.completion)
         works.removeFirst()
       }
