@@ -42,6 +42,8 @@ class OwnMachine(test_store_choice.Machine):
         self.servers = []
         self.space.path.chmod(0o755)
         self.shell("for folder in /var/lib /var/cache /dev/shm; do mount -t tmpfs own $folder; done; mkdir /etc/leasehold")
+        # The workspace may be in /dev/shm.
+        self.shell(f"mkdir -p {self.space}; mount --no-canonicalize --bind . {self.space}")
         self.make_folders()
 
     def make_folders(self):
