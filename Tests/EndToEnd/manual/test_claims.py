@@ -38,6 +38,12 @@ class Claims(unittest.TestCase):
                         call += f', "{language}"'
                     self.assertTrue(re.search(call, self.tests), f"no test reads the {language} of {page}: {title}")
 
+    def test_no_page_has_a_step_that_deletes_what_is_in_use(self):
+        """The deletion of a registry's tag takes all tags of its image. An import counts the blobs of a server that lists twice."""
+        pages = [page for page in REPOSITORY.glob("docs/**/*.md") if page.name != "upgrading.md"]
+        self.assertEqual([], [page.name for page in pages if "skopeo delete" in page.read_text()])
+        self.assertRegex((REPOSITORY / "docs/operation.md").read_text(), r"Only if\s+your server has no list, \[import them\]")
+
     def test_a_block_without_a_language_has_no_commands(self):
         for page in PAGES:
             for block in fenced(page, "", ""):

@@ -3,7 +3,8 @@
 import unittest
 
 import yaml
-from cache_servers import ShippedNginx
+from cache_servers import ShippedNginx, ShippedNode
+from checkups import wait_for_no_fault
 from harness import Workspace
 from shipped import CONFIG
 
@@ -16,9 +17,11 @@ class Site(unittest.TestCase):
         self.addCleanup(space.close)
         (space / "blobs").mkdir()
         nginx = ShippedNginx(space, space / "blobs")
+        node = ShippedNode(space, space / "blobs").start().wait_for_janitor()
         for key in ("ab/cd", "ab/ef", "a%0Ab/cd"):
             nginx.put(key)
         files = nginx.files()
+        self.assertEqual(3, len(files))
         for folder in ("", "ab/", "ab//", "ab/.", "ab/cd/..", "ab%2F", "ab/?x", "a%0Ab/"):
             self.assertEqual(403, nginx.request("DELETE", folder)[0], folder)
         self.assertEqual(409, nginx.request("DELETE", "ab")[0])
@@ -26,6 +29,7 @@ class Site(unittest.TestCase):
         self.assertEqual(207, nginx.request("PROPFIND", "ab/")[0])
         self.assertEqual(204, nginx.request("DELETE", "ab/cd")[0])
         self.assertEqual(set(files) - {"ab/cd"}, set(nginx.files()))
+        wait_for_no_fault(node)
 
 
 def selected_apps(selector):

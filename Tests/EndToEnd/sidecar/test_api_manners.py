@@ -6,6 +6,7 @@ import os
 import unittest
 from pathlib import Path
 
+from checkups import wait_for_no_fault
 from harness import Node, Sidecar, Workspace, leasehold, run
 from pypi import PYTHON, installed
 
@@ -83,6 +84,8 @@ class AtNode(unittest.TestCase):
         self.assertIn('quotation marks around a line are part of the key, as in "ab/cd" (3 lines in all)',
                       warnings('''"ab/cd"\n"ab/ef",\n'ab/gh'\n'''))
         self.assertEqual("", warnings('a"b"\n"a"b\n"\n'))
+        self.space.own(self.server.subscribe("server")).expect("hello")
+        wait_for_no_fault(self.server)
 
 
 class AtAttachedSidecar(AtNode):
