@@ -303,7 +303,9 @@ package final class Sidecar: Sendable {
     // Among several machines, any subscriber may be a cache server that has blobs of its own.
     let isOnSeveralMachines = janitor != nil || hearing.hasAttachedSidecars(of: cache.name)
     let places = owners.count { isOnSeveralMachines || $0.hasPrefix("janitor-") }
-    return cache.policy.scope == .node || Set(roots).count > 1 || places > 1
+    // Such a janitor may scan its folder before this sidecar has read the first one's subscription.
+    let hasFurtherJanitor: Bool = roster.janitorName(of: cache) != CacheRoots.janitor(of: cache.name)
+    return cache.policy.scope == .node || hasFurtherJanitor || Set(roots).count > 1 || places > 1
   }
 
   /// Returns true when the hit was coalesced; `completion` is then not called. Otherwise `completion` gets the outcome,
