@@ -208,6 +208,21 @@ class OnANode(FullCache, OneMachine):
         self.expect_counted(NEW + ["later"])
         self.expect_health()
 
+    def test_an_exceeded_limit_leaves_time_for_the_queued_hits(self):
+        self.start()
+        self.limit(LIMIT)
+        self.upload(USED, age=2 * DAY)
+        self.upload(OLD, age=DAY)
+        self.save()
+        self.restore()
+        self.store.blobs.update(dict.fromkeys(NEW, time.time()))
+        begun = time.monotonic()
+        self.serve_all()
+        self.wait(lambda: self.store.deleted, "the first deletion")
+        self.assertGreater(time.monotonic() - begun, 5)
+        self.wait(lambda: len(self.store.blobs) * BLOB <= int(LIMIT["high"]), "the limit")
+        self.expect_health()
+
     def test_without_a_list_all_entries_count(self):
         self.store.has_list = False
         self.start()

@@ -5,9 +5,12 @@ import Synchronization
 
 /// See `RestoreMark`.
 extension LimitKeeper {
+  /// Blobs in use have the old ranks of the backup. Their server repeats the reports of the outage within this time.
+  private static let reportPatience: Duration = .seconds(5)
+
   /// Whether `bytes`, which exceed the size limit, may still include blobs that were deleted after a backup.
   func waitsForList(of cache: SidecarCache, bytes: Int64) async throws(SidecarStoreError) -> Bool {
-    guard let mark = try await FirstList(of: cache, context).mark() else { return takeComparison(of: cache) }
+    guard let mark = try await FirstList(of: cache, context).mark() else { return waitsForReports(of: cache) }
     let now: Int64 = try await context.store.leaseTime()
     var isServerThere: Bool = remember(cache) { bytes > exchange(&$0.restoredBytes, with: bytes) ?? bytes }
     // A callback is connected without its server too. It announces the list when the server has come.
@@ -22,6 +25,13 @@ extension LimitKeeper {
   }
 
   private static func isCallback(_ name: String) -> Bool { CallbackName(name) != nil }
+
+  private func waitsForReports(of cache: SidecarCache) -> Bool {
+    let now: Int64 = context.clock.monotonicMilliseconds()
+    if takeComparison(of: cache) { remember(cache) { $0.comparedMilliseconds = now } }
+    guard let compared = remember(cache, { $0.comparedMilliseconds }) else { return false }
+    return .milliseconds(now - compared) < Self.reportPatience
+  }
 
   /// Returns true once after the first list: the size and the order that the keeper has may be from before its end.
   private func takeComparison(of cache: SidecarCache) -> Bool {

@@ -19,6 +19,8 @@ final class LimitKeeper: Sendable {
     /// After a restore: the size at the last look, and since when a server is there, by the store's clock.
     var restoredBytes: Int64?
     var serverSinceMilliseconds: Int64?
+    /// When the keeper has learnt of the first list's end, by the monotonic clock.
+    var comparedMilliseconds: Int64?
   }
 
   /// Reports may come much faster, and a round should have several victims.
