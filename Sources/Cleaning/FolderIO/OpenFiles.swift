@@ -122,7 +122,8 @@ package struct OpenFiles {
     let listed = FileIdentity(device: root.mount.device, inode: status.identity.inode)
     let isMapped =
       status.isFile && (mapped.contains(listed) || listed != status.identity && mapped.contains(status.identity))
-    if opened.contains(status.identity) || isMapped && !root.mount.repeatsInodes { return true }
+    if isMapped, !root.mount.repeatsInodes { return true }
+    if opened.contains(status.identity) { return !status.isFile || !Self.isClosed(path, in: root) }
     // The same number may be another file's: in another subvolume of btrfs, or in another layer of an overlay.
     let isListed = isMapped || locked.contains(listed)
     guard isListed || !Self.seesMachine, status.isFile || status.isFolder else { return false }
@@ -131,15 +132,24 @@ package struct OpenFiles {
     return Self.probe(file, in: root) ?? isMapped
   }
 
+  /// The tables may be half a minute old. A file that was being written then must not make newer ones go in its place.
+  private static func isClosed(_ path: FolderPath, in root: FolderRoot) -> Bool {
+    guard let file = try? root.open(path) else { return false }
+    defer { close(file) }
+    return isOpenElsewhere(file, in: root) == false
+  }
+
   /// Asks the file itself, which works across namespaces. Nil if it has no lock, and the kernel does not say more.
   private static func probe(_ file: Int32, in root: FolderRoot) -> Bool? {
-    // The kernel grants a write lease only on a file that nobody else has open or mapped, and only to its owner or root.
+    isOpenElsewhere(file, in: root) ?? (ToolLocks.take(file) ? nil : true)
+  }
+
+  /// The kernel grants a write lease only on a file that nobody else has open or mapped, and only to its owner or root.
+  private static func isOpenElsewhere(_ file: Int32, in root: FolderRoot) -> Bool? {
     // An open in the next microseconds sends a signal, so it has to be one that is ignored.
-    if root.mount.isLocal, fcntl(file, setSignal, SIGURG) == 0 {
-      if fcntl(file, setLease, F_WRLCK) == 0 { return false }
-      if errno == EAGAIN { return true }
-    }
-    return ToolLocks.take(file) ? nil : true
+    guard root.mount.isLocal, fcntl(file, setSignal, SIGURG) == 0 else { return nil }
+    if fcntl(file, setLease, F_WRLCK) == 0 { return false }
+    return errno == EAGAIN ? true : nil
   }
 
   private static func identity(_ link: UnsafePointer<CChar>, in folder: Int32) -> FileIdentity? {
