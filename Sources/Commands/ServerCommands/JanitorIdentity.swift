@@ -24,6 +24,13 @@ enum JanitorIdentity: Sendable {
     }
   }
 
+  /// Must follow `nameJanitors`, while the sidecar serves subscribers. A full disk needs its janitor even if this fails.
+  func subscribeJanitors(of plan: SidecarPlan, in sidecar: Sidecar, logger: Logger) async {
+    do { try await JanitorNames.subscribe(for: Set(plan.stores.keys), in: sidecar) } catch {
+      logger.warning("a janitor starts before it could subscribe", metadata: ["reason": "\(error.message)"])
+    }
+  }
+
   /// Nil if this process has never had a janitor, and needs none now.
   private func naming(hasJanitors: Bool, _ logger: Logger) async -> JanitorNaming? {
     switch self {

@@ -84,6 +84,7 @@ struct SidecarHost {
       try await identity?.nameJanitors(of: plan, in: sidecar, logger: logger)
       sidecar.actions.use(plan.contents)
       try await hooks?.take(plan)
+      await identity?.subscribeJanitors(of: plan, in: sidecar, logger: logger)
       await folders.take(plan)
       await callbacks?.take(plan.callbacks)
       compareSettings(logger)
@@ -198,6 +199,7 @@ struct SidecarHost {
         running.checkup = checkup
         running.compareSettings(logger)
       }
+      await identity?.subscribeJanitors(of: plan, in: sidecar, logger: logger)
       await folders.take(plan)
       await callbacks.take(plan.callbacks)
     } catch {

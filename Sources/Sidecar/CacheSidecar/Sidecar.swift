@@ -251,6 +251,8 @@ package final class Sidecar: Sendable {
     guard hook.isObserver, requests.contains(where: { $0.request == .evict }) else {
       return await carryOut(requests, in: cache, hook: hook)
     }
+    // The entries may be those of a janitor that has only just subscribed at another sidecar.
+    do { try await hub.learnNewSubscribers() } catch { return requests.map { _ in .failure(error) } }
     // A blob that is gone in one place must not take the other copies along. Its entry stays until it expires.
     let ignoresRemovals = hasSeveralPlaces(cache, with: janitor)
     let counts = ignoresRemovals ? requests.map { $0.request != .evict } : Removals.lasting(among: requests)
@@ -303,9 +305,7 @@ package final class Sidecar: Sendable {
     // Among several machines, any subscriber may be a cache server that has blobs of its own.
     let isOnSeveralMachines = janitor != nil || hearing.hasAttachedSidecars(of: cache.name)
     let places = owners.count { isOnSeveralMachines || $0.hasPrefix("janitor-") }
-    // Such a janitor may scan its folder before this sidecar has read the first one's subscription.
-    let hasFurtherJanitor: Bool = roster.janitorName(of: cache) != CacheRoots.janitor(of: cache.name)
-    return cache.policy.scope == .node || hasFurtherJanitor || Set(roots).count > 1 || places > 1
+    return cache.policy.scope == .node || Set(roots).count > 1 || places > 1
   }
 
   /// Returns true when the hit was coalesced; `completion` is then not called. Otherwise `completion` gets the outcome,

@@ -324,6 +324,12 @@ package final class EventHub: Sendable {
     try await roster.readAll { name, record in await self.tell(name, record) }
   }
 
+  /// Reads the directory if the watch has not yet told of a new subscriber.
+  func learnNewSubscribers() async throws(SidecarStoreError) {
+    guard !context.clock.isAlone, let stored = try await context.store.get([context.layout.roster])[0] else { return }
+    if stored.modRevision > directory.rosterRevision { _ = try await readDirectory() }
+  }
+
   private func learn(_ stored: KeyRecord) async throws(SidecarStoreError) {
     if stored.key == context.layout.roster {
       if stored.modRevision > directory.rosterRevision { try await roster.readCallbackMarks() }

@@ -36,6 +36,19 @@ package struct JanitorNames: Sendable {
     }
   }
 
+  /// Subscribes this process's janitors before their first scans. Other machines then never take the entries that these
+  /// scans register for entries whose files are gone.
+  package static func subscribe(for hosted: Set<String>, in sidecar: Sidecar) async throws(OpFailure) {
+    guard !sidecar.context.clock.isAlone else { return }
+    for cache in sidecar.caches.values where hosted.contains(cache.name) {
+      var subscription: Subscription = Subscription(name: sidecar.roster.janitorName(of: cache))
+      subscription.cache = cache.name
+      let isKnown: Bool = sidecar.hub.directory.records[subscription.name] != nil
+      let isDryRun: Bool = !sidecar.roster.requiredNames(of: cache).contains(subscription.name)
+      if !isKnown, !isDryRun { _ = try await sidecar.hub.service(for: subscription) }
+    }
+  }
+
   private struct Holders {
     var byName: [String: JanitorHolder] = [:]
     var revisions: [String: Int64] = [:]
