@@ -192,12 +192,12 @@ let package = Package(
         "Keyspace", "PKI", "Primitives", "ServerMetrics",
         "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
       ], exclude: ["OpenAPI/meanings.txt", "Page/Web"], plugins: ["EmbedFiles"]),
-    pure("Sidecar/CallbackCore", ["DeliveryCore", "LeaseholdClientCore", "Primitives", "TextFormats"]),
+    pure("Sidecar/CallbackCore", ["DeliveryCore", "LeaseholdClientCore", "Primitives", "SidecarCore", "TextFormats"]),
     shell(
       "Sidecar/Callbacks",
       [
-        "LeaseholdCallbackCore", "DeliveryCore", "HostSupport", "LeaseholdClientCore", "Primitives", "TextFormats",
-        "Wire", logging, nioCore,
+        "CacheSidecar", "DeliveryCore", "HostSupport", "LeaseholdCallbackCore", "LeaseholdClientCore", "Primitives",
+        "SidecarCore", "SidecarServer", "TextFormats", "Wire", logging, nioCore,
       ]),
     .plugin(name: "EmbedFiles", capability: .buildTool(), path: "Sources/Plugins/EmbedFiles"),
     shell(
@@ -275,7 +275,7 @@ let package = Package(
     commands(
       "ClusterCommands",
       [
-        "ClusterNode", "CommandSupport", "EtcdAPI", "EtcdClient", "HostSupport", "LeaseholdNodeAccess",
+        "ClusterNode", "CommandSupport", "DeliveryCore", "EtcdAPI", "EtcdClient", "HostSupport", "LeaseholdNodeAccess",
         "LeaseholdServiceSupport", "LeaseholdSettings", "LogStorage", "NodeChoice", "PKI", "Primitives", "SidecarCore",
         "StateMachine", "SystemCalls", "TextFormats", arguments, nioCore,
       ]),
@@ -349,7 +349,7 @@ let package = Package(
         "DeliveryCore",
         "EmbeddedStore", "EtcdStore",
         "FolderCore", "FolderIO", "HostSupport", "InsightCore", "Janitors", "Keyspace", "LogStorage", "NodeTestSupport",
-        "Primitives", "SidecarCore",
+        "LeaseholdCallbackCore", "LeaseholdCallbacks", "Primitives", "SidecarCore",
         "SidecarServer", "StateMachine", "TestSupport", "TextFormats", "Wire", logging, nioCore, nioPosix,
       ]),
     tests(
@@ -366,7 +366,7 @@ let package = Package(
         "ServerMetrics", "StateMachine", "StateStorage", "TestSupport", "TextFormats", "Wire", logging, nioCore,
         nioEmbedded, nioPosix, protobuf,
       ]),
-    tests("CallbackCoreTests", ["LeaseholdCallbackCore", "DeliveryCore", "LeaseholdClientCore", "Primitives"]),
+    tests("CallbackCoreTests", ["LeaseholdCallbackCore", "DeliveryCore", "Primitives", "SidecarCore", "TextFormats"]),
     computingTests("CoordinationCoreTests", ["CoordinationCore", "EtcdClient", "Primitives", "TestSupport"]),
     tests(
       "CoordinationTests",
@@ -409,8 +409,10 @@ let package = Package(
     computingTests(
       "SimulatorTests",
       [
-        "CacheSidecar", "ClusterNode", "DeliveryCore", "EmbeddedStore", "HostSupport", "Keyspace", "LogStorage",
-        "NodeCore", "NodeTestSupport", "PeerProtocol", "Primitives", "Raft", "SidecarCore", "StateMachine",
+        "CacheSidecar", "ClusterNode", "DeliveryCore", "EmbeddedStore", "HostSupport", "Keyspace",
+        "LeaseholdCallbackCore", "LeaseholdCallbacks", "LeaseholdClientCore", "LogStorage", "NodeCore",
+        "NodeTestSupport",
+        "PeerProtocol", "Primitives", "Raft", "SidecarCore", "StateMachine",
         "TestSupport", logging, nioCore, nioEmbedded,
       ]),
     tests("StateMachineTests", ["Keyspace", "Primitives", "StateMachine", "TestSupport"]),

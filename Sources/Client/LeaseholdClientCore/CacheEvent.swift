@@ -13,8 +13,6 @@ package struct DeletionOrder: Hashable, Sendable {
   package var usedSeconds: Int64
   /// The keys that the entry refers to; nil if they are unknown. The event itself does not name them.
   package var refs: [Bytes]?
-  /// For a server that the sidecar calls: the body of the call.
-  package var callBody: [UInt8] = []
 
   package init(sequence: UInt64, eviction: UInt64, key: Bytes, isExplicit: Bool, usedSeconds: Int64) {
     self.sequence = sequence

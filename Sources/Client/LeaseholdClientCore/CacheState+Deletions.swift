@@ -11,16 +11,11 @@ extension CacheState {
     case stale
     /// The sidecar has not answered. It will send the event again.
     case unconfirmed
-    /// The store wants to keep the blob.
-    case kept
-    /// The store could not be asked. The order is the next to be claimed, and is confirmed anew.
-    case handedBack
   }
 
   /// Whether the next round answers the last orders that have come.
   package var hasLastAnswers: Bool { heldSequences.isEmpty && !answers.isEmpty }
   package var hasClaims: Bool { !claims.isEmpty }
-  package var heldOrderCount: Int { heldSequences.count }
 
   package mutating func receive(_ events: [CacheEvent]) {
     isSubscribed = true
@@ -108,11 +103,6 @@ extension CacheState {
     case .failed: release(order, .postpone(order.sequence))
     case .stale: release(order, .acknowledge(order.sequence))
     case .unconfirmed: release(order, nil)
-    case .kept: release(order, order.veto)
-    case .handedBack:
-      answers += claims.removeValue(forKey: order.key)?.laterAnswers ?? []
-      orders.prepend(order)
-      areOrdersBlocked = false
     }
   }
 

@@ -135,9 +135,6 @@ extension CacheState {
     return hasAdoptions || isSendingFound ? nil : true
   }
 
-  /// For a caller that reports no uses, before a listing, while no adoption waits: no report can then predate a deletion.
-  package mutating func forgetDeletions() { deleted.recently.removeAll() }
-
   package mutating func beginListing(atMilliseconds now: Int64) {
     listingStartMilliseconds = now
     isListingOwed = false

@@ -3,8 +3,8 @@ import Primitives
 /// The evicted blobs that refer to others, and are still in the store. Each must go before the blobs that it refers to.
 ///
 /// The sidecar numbers a referrer's eviction first. Only an earlier eviction holds up a later one, so a cycle goes too.
-struct EvictedReferrers: Sendable {
-  enum Obstacle {
+package struct EvictedReferrers: Sendable {
+  package enum Obstacle {
     /// The order of a referrer waits, or is being carried out.
     case pending
     /// A referrer was kept, or its deletion was postponed.
@@ -25,7 +25,9 @@ struct EvictedReferrers: Sendable {
   private var unknown: [UInt64: UInt64] = [:]
   private var stays: [Bytes: Stay] = [:]
 
-  func obstacle(to order: DeletionOrder) -> Obstacle? {
+  package init() {}
+
+  package func obstacle(to order: DeletionOrder) -> Obstacle? {
     if unknown.values.contains(where: { $0 < order.eviction }) { return .pending }
     var obstacle: Obstacle?
     for sequence in sequencesByRef[order.key] ?? [] {
@@ -36,7 +38,7 @@ struct EvictedReferrers: Sendable {
     return obstacle
   }
 
-  mutating func add(_ order: DeletionOrder) {
+  package mutating func add(_ order: DeletionOrder) {
     endStay(of: order.key)
     guard let refs = order.refs else {
       unknown[order.sequence] = order.eviction
@@ -46,7 +48,7 @@ struct EvictedReferrers: Sendable {
     for ref in refs { sequencesByRef[ref, default: []].insert(order.sequence) }
   }
 
-  mutating func remove(_ sequence: UInt64) {
+  package mutating func remove(_ sequence: UInt64) {
     unknown[sequence] = nil
     for ref in orders.removeValue(forKey: sequence)?.refs ?? [] {
       sequencesByRef[ref]?.remove(sequence)
@@ -55,17 +57,17 @@ struct EvictedReferrers: Sendable {
   }
 
   /// The stay lasts until the next event about the key: the eviction again, or its cancel.
-  mutating func beginStay(_ order: DeletionOrder) {
+  package mutating func beginStay(_ order: DeletionOrder) {
     endStay(of: order.key)
     unknown[order.sequence] = nil
     if orders[order.sequence] != nil { stays[order.key] = Stay(sequence: order.sequence) }
   }
 
-  mutating func endStay(of key: Bytes) {
+  package mutating func endStay(of key: Bytes) {
     if let stay = stays.removeValue(forKey: key) { remove(stay.sequence) }
   }
 
-  mutating func noteKick() {
+  package mutating func noteKick() {
     for key in stays.keys {
       stays[key]?.kicks += 1
       if stays[key]?.kicks == Self.maxKicks { endStay(of: key) }

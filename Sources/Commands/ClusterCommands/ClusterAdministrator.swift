@@ -1,4 +1,5 @@
 import CommandSupport
+import DeliveryCore
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
@@ -149,7 +150,7 @@ struct ClusterAdministrator {
     }
     let all = try await names(below: layout.allSubscribers)
     let expiring = Set(isTemporary ? try await names(below: layout.allNameExpiries) : [])
-    let janitors = all.filter { expiring.contains($0) && $0.hasPrefix("janitor-") }
+    let janitors = all.filter { expiring.contains($0) && SubscriberRole($0).isJanitor }
     let orphans: Set<String> = try await janitorsOfFormerMembers()
     let subscribers = all.filter { subscriber in
       let isOfTemporary: Bool = janitors.contains(subscriber) && Self.isOnHost(name, subscriber)

@@ -87,9 +87,10 @@ final class AttachedProgram: Sendable {
       return checkup
     }
     self.api = api
-    callbacks = HostedCallbacks(
-      LocalAPI(api.router, on: eventLoop), machine: name, dataDirectory: settings.dataDirectory,
-      isTemporary: settings.isTemporary, logger: logger)
+    let site: CallbackSite = CallbackSite(
+      RelayedLink(api, logger: logger), on: eventLoop, dataDirectory: settings.dataDirectory,
+      isTemporary: settings.isTemporary)
+    callbacks = HostedCallbacks(site, machine: name, logger: logger)
   }
 
   /// Waits for the cluster, and starts everything. Returns false if the sidecar has caches or a callback of its own,

@@ -188,8 +188,10 @@ struct SidecarHost {
       checkup.configDifference = { reporter.configDifference }
       let router = SidecarAPI.router(
         sidecar, checkup: checkup, beats: beats, links: links, webhook: hooks.webhook, local: local)
-      let callbacks = HostedCallbacks(
-        Self.localAPI(of: sidecar, router), machine: machine, dataDirectory: dataDirectory, logger: logger)
+      let site: CallbackSite = CallbackSite(
+        DirectLink(sidecar, shares: links), on: MultiThreadedEventLoopGroup.singleton.any(),
+        dataDirectory: dataDirectory)
+      let callbacks = HostedCallbacks(site, machine: machine, logger: logger)
       running.callbacks = callbacks
       try await listen(callbacks.completingNames(in: router), on: server, logger)
       metricsRelay?.serve { [checkup] in await SidecarAPI.metricsText(sidecar, checkup) }
@@ -244,13 +246,6 @@ struct SidecarHost {
   }
 
   // MARK: API
-
-  /// It has the routes that a member gives to an attached sidecar.
-  private static func localAPI(of sidecar: Sidecar, _ router: HTTPRouter) -> LocalAPI {
-    var router = router
-    FolderAPI(sidecar).addRoute(to: &router)
-    return LocalAPI(router, on: MultiThreadedEventLoopGroup.singleton.any())
-  }
 
   /// The API's socket beside its port. Unless the settings name one, a port with TLS gets one for root and the service's
   /// user, who can read its key anyway.

@@ -300,11 +300,11 @@ package final class Sidecar: Sendable {
   package func hasSeveralPlaces(_ cache: SidecarCache, with janitor: String?) -> Bool {
     let reports = janitors.disks.withLock { $0.measurements(of: cache.name) }.map(\.measurement.report)
     let roots = reports.filter { !$0.isOfServer }.map(\.root)
-    var owners = hub.directory.waiters(for: .max, cache: cache.name).filter { !$0.hasSuffix("-dry-run") }
+    var owners = hub.directory.waiters(for: .max, cache: cache.name).filter { !SubscriberRole($0).isDryRun }
     if let janitor { owners.insert(janitor) }
     // Among several machines, any subscriber may be a cache server that has blobs of its own.
     let isOnSeveralMachines = janitor != nil || hearing.hasAttachedSidecars(of: cache.name)
-    let places = owners.count { isOnSeveralMachines || $0.hasPrefix("janitor-") }
+    let places = owners.count { isOnSeveralMachines || SubscriberRole($0).isJanitor }
     return cache.policy.scope == .node || Set(roots).count > 1 || places > 1
   }
 

@@ -1,9 +1,41 @@
 import DeliveryCore
 import LeaseholdClientCore
 import Primitives
+import SidecarCore
 
 /// Decides when the server is asked for its blobs, and passes them on no faster than the sidecar takes them.
 package struct BlobListing: Sendable {
+  package enum Event: Sendable {
+    case began(BlobListReader.Start)
+    /// `readOn` answers it.
+    case part([UInt8])
+    case ended(Ending)
+    /// The sidecar has not taken `closeList`.
+    case closingFailed(reason: String)
+
+    /// Whether it shows that the server works.
+    var isAnswer: Bool {
+      switch self {
+      case .part, .ended(.complete), .ended(.refused), .ended(.compressed): true
+      case .began, .closingFailed, .ended(.notBegun), .ended(.broken): false
+      }
+    }
+  }
+
+  /// Listed blobs, which get a lease if they have none.
+  package struct Adoptions: Hashable, Sendable {
+    package let blobs: [BlobListReader.Blob]
+    /// The time since the list began. The sidecar keeps a size that was reported meanwhile.
+    package let idleMilliseconds: Int64
+
+    package func registration(of blob: BlobListReader.Blob) -> EntryRegistration {
+      var registration: EntryRegistration = EntryRegistration(
+        sizeBytes: Int64(blob.sizeBytes), idleMilliseconds: idleMilliseconds)
+      if let written = blob.writtenMilliseconds { registration.set(writtenMilliseconds: max(0, written)) }
+      return registration
+    }
+  }
+
   package enum Ending: Hashable, Sendable {
     case complete
     /// The server or the sidecar could not be asked. Other findings cover that.
@@ -12,13 +44,6 @@ package struct BlobListing: Sendable {
     /// The status was not 2xx.
     case refused(ServerAnswer)
     case compressed(encoding: String)
-
-    var isAnswer: Bool {
-      switch self {
-      case .complete, .refused, .compressed: true
-      case .notBegun, .broken: false
-      }
-    }
   }
 
   private enum Phase {
@@ -31,6 +56,8 @@ package struct BlobListing: Sendable {
 
   /// How long the server may take for the next part of its answer.
   package static let partSeconds: Int64 = 300
+  private static let blobsPerRound: Int = 1_000
+  private static let filterBytes: Int = 1 << 20
   private static let maxMinutes: Int64 = 30
   private static let intervalMilliseconds: Int64 = 3_600_000
   private static let slowMilliseconds: Int64 = 60_000
@@ -45,6 +72,12 @@ package struct BlobListing: Sendable {
   private var startMilliseconds: Int64 = 0
   private var phase = Phase.idle
   private var unadopted: ArraySlice<BlobListReader.Blob> = []
+  /// A round with some of the blobs is under way.
+  private var isAdopting: Bool = false
+  /// The list may have been made just before these deletions. Adopting such a blob would make an entry without a blob.
+  private var deleted: KeyFilter = KeyFilter(bytes: filterBytes)
+  /// The sidecar may have lost some of the adoptions.
+  private var isInterrupted: Bool = false
   private var isReaderWaiting = false
   /// What the sidecar is told after the last adoption.
   private var closing: ListStage?
@@ -77,15 +110,44 @@ package struct BlobListing: Sendable {
     return now - (firstStartMilliseconds ?? now) < Self.firstListMilliseconds
   }
 
+  var hasAdoptions: Bool { !unadopted.isEmpty }
+  private var isOver: Bool { if case .idle = phase { !hasAdoptions && !isAdopting } else { false } }
+
   mutating func request() { dueMilliseconds = .min }
 
-  /// Returns whether to send the request now.
-  mutating func begin(_ rules: inout CacheState, atMilliseconds now: Int64) -> Bool {
-    guard case .idle = phase, now >= notBeforeMilliseconds, rules.isSubscribed else { return false }
-    guard rules.needsListing || now >= dueMilliseconds, unadopted.isEmpty, !rules.hasAdoptions else { return false }
-    closing = nil
-    rules.forgetDeletions()
-    rules.beginListing(atMilliseconds: now)
+  mutating func restart() {
+    request()
+    isInterrupted = true
+  }
+
+  mutating func noteDeletion(of key: Bytes) { if !isOver { deleted.insert(key) } }
+
+  mutating func take(_ event: Event, at now: Int64) {
+    switch event {
+    case .began(let start): open(start)
+    case .part(let bytes): take(bytes, atMilliseconds: now)
+    case .ended(let ending): end(ending, atMilliseconds: now)
+    case .closingFailed(let reason): failAdoptions(reason, at: now)
+    }
+  }
+
+  mutating func advance(mayAsk: Bool, isStopping: Bool, at now: Int64, into actions: inout [CallbackAction]) {
+    if isReaderWaiting, unadopted.count < Self.blobsPerRound {
+      isReaderWaiting = false
+      heardMilliseconds = now
+      let isReading: Bool = if case .reading = phase { true } else { false }
+      actions.append(.readOn(isReading && !isStopping))
+    }
+    guard isOver else { return }
+    if let stage = closing.take(), !isInterrupted { actions.append(.closeList(stage)) }
+    deleted.removeAll()
+    guard mayAsk, now >= notBeforeMilliseconds, now >= dueMilliseconds else { return }
+    begin(at: now)
+    actions.append(.list)
+  }
+
+  private mutating func begin(at now: Int64) {
+    isInterrupted = false
     phase = .asked
     startMilliseconds = now
     firstStartMilliseconds = firstStartMilliseconds ?? now
@@ -93,14 +155,13 @@ package struct BlobListing: Sendable {
     heardMilliseconds = now
     if !hasLastFailed { pauses.reset() }
     hasLastFailed = false
-    return true
   }
 
-  mutating func open(_ start: BlobListReader.Start) {
+  private mutating func open(_ start: BlobListReader.Start) {
     if case .asked = phase { phase = .reading(BlobListReader(cache: cache, needsCache: needsCache, start)) }
   }
 
-  mutating func take(_ bytes: [UInt8], atMilliseconds now: Int64) {
+  private mutating func take(_ bytes: [UInt8], atMilliseconds now: Int64) {
     isReaderWaiting = true
     guard case .reading(var reader) = phase else { return }
     guard now - startMilliseconds < Self.maxMinutes * 60_000 else {
@@ -113,32 +174,29 @@ package struct BlobListing: Sendable {
     } catch {
       giveUp(error)
     }
-    unadopted = blobs[...]
+    unadopted = (Array(unadopted) + blobs)[...]
   }
 
-  /// Returns whether the reader goes on; nil while it has to wait, or does not ask.
-  mutating func adopt(_ rules: inout CacheState, atMilliseconds now: Int64) -> Bool? {
-    while let blob = unadopted.first {
-      guard rules.adopt(blob.key, size: blob.sizeBytes, writtenMilliseconds: blob.writtenMilliseconds) else {
-        return nil
-      }
-      unadopted.removeFirst()
-    }
-    guard isReaderWaiting else { return nil }
-    isReaderWaiting = false
-    heardMilliseconds = now
-    if case .reading = phase { return true }
-    return false
+  /// The blobs for the next round. Call `endAdoptions` after it.
+  mutating func beginAdoptions(at now: Int64) -> Adoptions? {
+    guard hasAdoptions else { return nil }
+    let blobs: [BlobListReader.Blob] = unadopted.prefix(Self.blobsPerRound).filter { !deleted.mayContain($0.key) }
+    unadopted = unadopted.dropFirst(Self.blobsPerRound)
+    isAdopting = true
+    return Adoptions(blobs: blobs, idleMilliseconds: now - startMilliseconds)
   }
 
-  /// Returns it once for a list that is complete or given up, when the sidecar has all its blobs.
-  mutating func takeClosing(_ rules: CacheState) -> ListStage? {
-    guard case .idle = phase, unadopted.isEmpty, let isDelivered = rules.isListingDelivered else { return nil }
-    let stage: ListStage? = closing.take()
-    return isDelivered ? stage : nil
+  /// Adoptions are not repeated, so that a store that refuses new entries holds up no answer.
+  mutating func endAdoptions(failure: String?, at now: Int64) {
+    if exchange(&isAdopting, with: false), let failure { failAdoptions(failure, at: now) }
   }
 
-  mutating func end(_ ending: Ending, atMilliseconds now: Int64) {
+  private mutating func failAdoptions(_ reason: String, at now: Int64) {
+    let remedy: String = "the sidecar tries again by itself"
+    fail(.init("the listed blobs cannot get their leases: \(reason)", remedy: remedy), atMilliseconds: now)
+  }
+
+  private mutating func end(_ ending: Ending, atMilliseconds now: Int64) {
     defer { phase = .idle }
     notBeforeMilliseconds = now + pauses.firstMilliseconds
     guard case .reading(var reader) = phase else { return }
@@ -165,7 +223,7 @@ package struct BlobListing: Sendable {
   }
 
   /// For trouble that may pass: the listing is repeated soon.
-  mutating func fail(_ problem: CallbackReport.Problem, atMilliseconds now: Int64) {
+  private mutating func fail(_ problem: CallbackReport.Problem, atMilliseconds now: Int64) {
     giveUp(problem)
     unadopted = []
     closing = nil

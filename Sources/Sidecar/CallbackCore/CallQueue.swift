@@ -1,199 +1,162 @@
-import DeliveryCore
 import LeaseholdClientCore
 import Primitives
 
-package typealias ServerCall = LeaseholdClientCore.DeletionOrder
+/// The calls to one server that wait or are open, and their order.
+///
+///     waiting ──take──▶ starting ──▶ sent ──▶ ended
+///        ▲                  │          │
+///        └── handed back ───┴──────────┘
+///
+/// An open call holds one of the `CallWindow`'s places. It is *starting* while a deletion is confirmed, or while an event of a CI
+/// engine waits for its connection. A waiting call holds no place. The next call is the oldest that is not held up, from the
+/// first of three lanes that has one. A call is held up by an open call about its subject, and by the deletion of a referrer.
+struct CallQueue: Sendable {
+  enum Lane: Int, CaseIterable, Sendable {
+    /// So a server that hangs gets the same calls again.
+    case handedBack
+    /// Events that have failed before. They get at most half of the places while others wait.
+    case repeated
+    case fresh
+  }
 
-/// The calls for the evictions of one cache. `CacheState` decides their order, and the answers to the sidecar.
-package struct CallQueue: Sendable {
-  private struct Running {
-    let order: ServerCall
-    let startMilliseconds: Int64
+  struct Place: Sendable {
+    /// Unlike a sequence number, it is never used again after a restore.
+    let ticket: Int
+    let call: Call
+    let isRepeated: Bool
     /// See `CallWindow.note`.
-    let place: Int
+    let rank: Int
+    var begunAt: MonotonicTime
+    var isStarting: Bool = true
+    /// A restore has given its number to another event.
+    var isVoid: Bool = false
+    /// The sidecar forgets an eviction when its cancel is acknowledged, so these wait for the call's own answer.
+    var cancels: [UInt64] = []
   }
 
-  package static let callsAtOnce = CallWindow.most
-  /// The sidecar parks failing events beyond half of this number, so they leave room for the others.
-  package static let maxHeldEvents = 4_096
-  package static let acknowledgeWaitMilliseconds: Int64 = 60_000
-  /// A question costs more than a quick call. So if a server answers within this time, the free places gather for as long as
-  /// calls have run for less.
-  private static let youngMilliseconds: Int64 = 10
-  private static let filterBytes = 1 << 20
-
-  var rules: CacheState
-  var record = CallRecord()
-  var window = CallWindow()
-  /// The server has refused a connection. The next call waits until another one ends, or for the next look at the socket.
-  var isHeld = false
-  /// The sidecar has failed. The next question waits for the next look at the socket.
-  var waitsForSidecar = false
-  private(set) var round: CacheState.Round?
-  private var epoch: String?
-  private var confirming: [ServerCall] = []
-  /// By sequence number.
-  private var running: [UInt64: Running] = [:]
-  private var parked = ParkedCalls()
-  private var wasLastCallQuick = true
-
-  init() {
-    var bounds = CacheState.Bounds()
-    bounds.renewalMilliseconds = Self.acknowledgeWaitMilliseconds / 3
-    bounds.filterBytes = Self.filterBytes
-    rules = CacheState(bounds)
+  enum Turn: Sendable {
+    case begin(Place)
+    /// The server has kept a referrer of this blob, or has failed to delete it.
+    case postpone(Call)
   }
 
-  var isFull: Bool { running.count + confirming.count >= window.size }
-  var isIdle: Bool {
-    let hasOpenRequests = !running.isEmpty || round != nil
-    let hasNewsToSend = rules.isSubscribed && rules.hasNews
-    return !hasOpenRequests && !hasNewsToSend
-  }
-  var oldestCall: (call: String, startMilliseconds: Int64)? {
-    running.values.min { $0.startMilliseconds < $1.startMilliseconds }.map { ($0.order.text, $0.startMilliseconds) }
-  }
+  var window: CallWindow = CallWindow()
+  private(set) var places: [Place] = []
+  private var waiting: [UInt64: Call] = [:]
+  /// By `Lane`.
+  private var lanes: [SequenceSet] = Lane.allCases.map { _ in SequenceSet() }
+  private var referrers: EvictedReferrers = EvictedReferrers()
+  private var lastTicket: Int = 0
+  private var wasLastRepeated: Bool = false
 
-  mutating func receive(_ messages: [StreamMessage]) {
-    var events: [CacheEvent] = []
-    for message in messages {
-      switch message {
-      case .hello(let present):
-        // After a restore, the old numbers belong to other events.
-        if epoch != present { restart() }
-        epoch = present
-      case .event(let event, let cancelled):
-        if let cancelled { record.forgetFailure(of: cancelled) }
-        events.append(event)
-      }
-    }
-    rules.receive(events)
-  }
+  var waitingCount: Int { waiting.count }
+  var isEmpty: Bool { waiting.isEmpty && places.isEmpty }
+  var isFull: Bool { places.count >= window.size }
+  var hasStartingCall: Bool { places.contains { $0.isStarting } }
 
-  private mutating func restart() {
-    var fresh = CallQueue()
-    fresh.record = record
-    fresh.record.forgetFailures()
-    self = fresh
+  func isOpen(_ sequence: UInt64) -> Bool { places.contains { $0.call.sequence == sequence && !$0.isVoid } }
+
+  // MARK: Waiting calls
+
+  /// An event that is delivered twice gets one call.
+  mutating func add(_ call: Call, to lane: Lane) {
+    guard waiting[call.sequence] == nil, !isOpen(call.sequence) else { return }
+    waiting[call.sequence] = call
+    lanes[lane.rawValue].insert(call.sequence)
+    if lane != .handedBack, let deletion = call.deletion { referrers.add(deletion) }
   }
 
-  mutating func loseSubscription() {
-    rules.loseSubscription()
-    record.forgetFailures()
+  /// Does nothing if the call is open.
+  mutating func withdraw(_ sequence: UInt64) {
+    if remove(sequence) != nil { referrers.remove(sequence) }
   }
 
-  // MARK: Calls
-
-  /// Claims as many calls as can begin at once. Returns the lines that ask whether they are due.
-  mutating func beginConfirmation(atMilliseconds now: Int64) -> [String] {
-    guard rules.isSubscribed, !isHeld, !waitsForSidecar, confirming.isEmpty else { return [] }
-    let hasYoungCalls = running.values.contains { now - $0.startMilliseconds < Self.youngMilliseconds }
-    // If those calls hang, the end of the round brings the next turn.
-    if wasLastCallQuick, hasYoungCalls, round != nil { return [] }
-    while !isFull, let order = rules.claimOrder() { confirming.append(order) }
-    return confirming.map { EventAnswer.working($0.sequence).line }
-  }
-
-  /// `areDue` is nil if the sidecar has not told. Returns the calls to make now.
-  mutating func endConfirmation(areDue: [Bool]?, atMilliseconds now: Int64) -> [ServerCall] {
-    let asked = exchange(&confirming, with: [])
-    guard let areDue, areDue.count == asked.count else {
-      for order in asked.reversed() { rules.finish(order, .handedBack) }
-      waitsForSidecar = true
-      return []
-    }
-    var calls: [ServerCall] = []
-    for (order, isDue) in zip(asked, areDue) {
-      if !isDue {
-        record.forgetFailure(of: order.sequence)
-        rules.finish(order, .stale)
-      } else if rules.decide(order, writtenSeconds: .min) {
-        running[order.sequence] = Running(order: order, startMilliseconds: now, place: running.count + 1)
-        calls.append(order)
-      }
-    }
-    return calls
-  }
-
-  mutating func end(_ order: ServerCall, _ outcome: CallOutcome, atMilliseconds now: Int64) {
-    guard let call = running[order.sequence], call.order.key == order.key else { return }
-    running[order.sequence] = nil
-    record.note(outcome, of: .evict, since: call.startMilliseconds, at: now)
-    let tookMilliseconds = now - call.startMilliseconds
-    window.note(outcome, place: call.place, tookMilliseconds: tookMilliseconds)
-    wasLastCallQuick = tookMilliseconds < Self.youngMilliseconds
-    switch outcome {
-    case .answered(let answer) where answer.isSuccess || answer.status == 409:
-      isHeld = false
-      if record.forgetFailure(of: order.sequence) { parked.noteRecovery() }
-      rules.finish(order, answer.isSuccess ? .deleted(bytes: 0) : .kept)
-    case .answered, .broken:
-      isHeld = false
-      fail(order, outcome, .failed, at: now)
-    case .refused:
-      isHeld = true
-      rules.finish(order, .handedBack)
-    case .unanswered:
-      // A server that hangs as a whole may carry out all its calls when it wakes. So it gets the same keys again, and no more.
-      let isAlive = record.lastAnswerMilliseconds > call.startMilliseconds
-      fail(order, outcome, isAlive ? .failed : .handedBack, at: now)
+  /// Drops the calls whose events will be delivered again. Their blobs hold up those that they refer to until then.
+  mutating func dropWaiting(except isKept: (UInt64) -> Bool) {
+    for sequence in waiting.keys.sorted() where !isKept(sequence) {
+      if let deletion = remove(sequence)?.deletion { referrers.beginStay(deletion) }
     }
   }
 
-  private mutating func fail(_ order: ServerCall, _ outcome: CallOutcome, _ ending: CacheState.Ending, at now: Int64) {
-    record.noteFailure(outcome, of: order.text, sequence: order.sequence, at: now)
-    parked.note(failureCount: record.failureCount)
-    rules.finish(order, ending)
+  private mutating func remove(_ sequence: UInt64) -> Call? {
+    guard let call = waiting.removeValue(forKey: sequence) else { return nil }
+    for lane in lanes.indices { lanes[lane].remove(sequence) }
+    return call
   }
 
-  // MARK: Answers to the sidecar
-
-  /// `isDue` asks for a round even without news.
-  mutating func beginRound(isDue: Bool, atMilliseconds now: Int64) -> CacheState.Round? {
-    guard round == nil, rules.isSubscribed, !waitsForSidecar, isDue || rules.hasNews else { return nil }
-    round = rules.beginRound(atMilliseconds: now)
-    if parked.takeKick(at: now) { round?.answers.append(.kick) }
-    // These blobs may have been deleted since they were listed. If not, the next listing has them.
-    round?.reports.removeAll(where: \.needsLook)
-    return round
-  }
-
-  /// Adoptions are not repeated, so that a store that refuses new entries holds up no answer.
-  mutating func endRound(areAnswersSent: Bool) {
-    guard var unsent = round.take() else { return }
-    unsent.reports = []
-    if areAnswersSent {
-      unsent.answers = []
-    } else {
-      waitsForSidecar = true
+  /// Returns true if the open call about this key keeps the event until its end.
+  mutating func holdBack(cancel sequence: UInt64, of key: Bytes) -> Bool {
+    guard let index = places.firstIndex(where: { $0.call.subject == key && !$0.isVoid }) else {
+      referrers.endStay(of: key)
+      return false
     }
-    rules.endRound(unsent: unsent, refused: [])
-  }
-}
-
-/// Asks for the events that the sidecar has parked because too many calls failed, once the server takes those again.
-struct ParkedCalls: Sendable {
-  private static let pauseMilliseconds: Int64 = 30_000
-
-  private var mayHaveSome = false
-  private var hasRecovered = false
-  private var pause = Interval()
-
-  mutating func note(failureCount: Int) {
-    if failureCount >= CallQueue.maxHeldEvents / 2 { mayHaveSome = true }
-  }
-
-  /// A call that had failed has succeeded.
-  mutating func noteRecovery() { hasRecovered = mayHaveSome }
-
-  mutating func takeKick(at now: Int64) -> Bool {
-    guard hasRecovered, pause.restart(after: Self.pauseMilliseconds, at: now) else { return false }
-    mayHaveSome = false
-    hasRecovered = false
+    places[index].cancels.append(sequence)
     return true
   }
-}
 
-extension ServerCall {
-  fileprivate var text: String { "POST /evict for \((key.text ?? "").quotedStart)" }
+  /// Call it whenever the sidecar has had the time to repeat all failed events.
+  mutating func ageStays() { referrers.noteKick() }
+
+  /// Open calls keep their places, because they keep their connections.
+  mutating func forgetEvents() {
+    waiting = [:]
+    lanes = Lane.allCases.map { _ in SequenceSet() }
+    referrers = EvictedReferrers()
+    for index in places.indices { places[index].isVoid = true }
+  }
+
+  // MARK: Places
+
+  mutating func take(at now: MonotonicTime) -> Turn? {
+    guard !isFull, !waiting.isEmpty, let (call, lane) = next() else { return nil }
+    _ = remove(call.sequence)
+    if let deletion = call.deletion, referrers.obstacle(to: deletion) == .staying {
+      referrers.beginStay(deletion)
+      return .postpone(call)
+    }
+    lastTicket += 1
+    wasLastRepeated = lane == .repeated
+    let place: Place = Place(
+      ticket: lastTicket, call: call, isRepeated: wasLastRepeated, rank: places.count + 1, begunAt: now)
+    places.append(place)
+    return .begin(place)
+  }
+
+  private func next() -> (Call, Lane)? {
+    // With a single place, the two lanes take turns.
+    let mayRepeat: Bool = window.size == 1 ? !wasLastRepeated : places.count { $0.isRepeated } < window.size / 2
+    return first(in: .handedBack) ?? (mayRepeat ? first(in: .repeated) : nil) ?? first(in: .fresh)
+      ?? first(in: .repeated)
+  }
+
+  private func first(in lane: Lane) -> (Call, Lane)? {
+    for sequence in lanes[lane.rawValue].sequences {
+      guard let call = waiting[sequence], !places.contains(where: { $0.call.subject == call.subject }) else { continue }
+      if call.deletion.flatMap(referrers.obstacle) != .pending { return (call, lane) }
+    }
+    return nil
+  }
+
+  mutating func noteSent(_ ticket: Int, at now: MonotonicTime) {
+    guard let index = places.firstIndex(where: { $0.ticket == ticket }) else { return }
+    places[index].isStarting = false
+    places[index].begunAt = now
+  }
+
+  /// Frees the place. Call `end` next, unless it is void.
+  mutating func vacate(_ ticket: Int) -> Place? {
+    places.firstIndex { $0.ticket == ticket }.map { places.remove(at: $0) }
+  }
+
+  mutating func end(_ place: Place, with result: CallResult) {
+    guard result != .handedBack else { return add(place.call, to: .handedBack) }
+    guard let deletion = place.call.deletion else { return }
+    let isStillEvicted: Bool = place.cancels.isEmpty
+    let isVetoed: Bool = result == .kept && deletion.eviction == deletion.sequence
+    if isStillEvicted, isVetoed || result == .failed {
+      referrers.beginStay(deletion)
+    } else {
+      referrers.remove(deletion.sequence)
+    }
+  }
 }

@@ -14,6 +14,11 @@ package struct CallbackNames: Hashable, Sendable {
     /// Events may still wait under these names.
     package var formerNames: Set<String> = []
 
+    package init(socketPath: String, name: String) {
+      self.socketPath = socketPath
+      self.name = name
+    }
+
     package var allNames: Set<String> { furtherNames.union(formerNames).union([name]) }
   }
 
@@ -43,7 +48,7 @@ package struct CallbackNames: Hashable, Sendable {
   package func engines(of plan: CallbackPlan) -> [Engine] {
     let ofCaches = plan.caches.sorted { $0.key < $1.key }.map { (cache: Optional($0.key), settings: $0.value) }
     let all = (plan.engine.map { [(cache: nil, settings: $0)] } ?? []) + ofCaches
-    var unclaimed = taken.filter { CallbackName($0)?.isForEngine == true }
+    var unclaimed = taken.filter { SubscriberRole($0).callback?.isForEngine == true }
     var engines: [Engine] = []
     for (cache, settings) in all where !settings.kinds.isEmpty {
       let name = CallbackName(cache: cache, isForEngine: true, machine: machine).text

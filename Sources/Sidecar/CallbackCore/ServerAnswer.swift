@@ -5,21 +5,23 @@ package struct ServerAnswer: Hashable, Sendable {
   package static let maxReadBytes = 1_024
 
   let status: Int
+  /// What follows the status in `text`.
+  private var detail: String = ""
+
   /// For "the server has answered a call with …".
-  package let text: String
+  package var text: String { "the status \(status)\(detail)" }
 
   var isSuccess: Bool { (200..<300).contains(status) }
+  var isVeto: Bool { status == 409 }
 
   package init(status: Int, location: String? = nil, body: some Collection<UInt8> = [UInt8]()) {
     self.status = status
-    var text = "the status \(status)"
     if (300..<400).contains(status), let location {
-      text += " and a redirect to \(location.quotedStart), which is not followed"
+      detail = " and a redirect to \(location.quotedStart), which is not followed"
     } else if !(200..<300).contains(status) {
       let words = String(decoding: body.prefix(Self.maxReadBytes), as: UTF8.self).split(whereSeparator: \.isWhitespace)
-      if !words.isEmpty { text += " and the text \(words.joined(separator: " ").quotedStart)" }
+      if !words.isEmpty { detail = " and the text \(words.joined(separator: " ").quotedStart)" }
     }
-    self.text = text
   }
 }
 
@@ -30,15 +32,31 @@ package enum CallOutcome: Hashable, Sendable {
   case unanswered
   case broken(reason: String)
 
-  package static let callSeconds: Int64 = 60
+  enum Status: Hashable, Sendable {
+    case http(Int)
+    case refused
+    case timeout
+    case broken
 
-  /// The label in metrics.
-  var status: String {
+    /// The label in metrics.
+    var label: String {
+      switch self {
+      case .http(let status): String(status)
+      case .refused: "refused"
+      case .timeout: "timeout"
+      case .broken: "broken"
+      }
+    }
+  }
+
+  package static let timeLimit: Duration = .seconds(60)
+
+  var status: Status {
     switch self {
-    case .answered(let answer): String(answer.status)
-    case .refused: "refused"
-    case .unanswered: "timeout"
-    case .broken: "broken"
+    case .answered(let answer): .http(answer.status)
+    case .refused: .refused
+    case .unanswered: .timeout
+    case .broken: .broken
     }
   }
 
@@ -47,7 +65,7 @@ package enum CallOutcome: Hashable, Sendable {
     switch self {
     case .answered(let answer): "the server has answered \(call) with \(answer.text)"
     case .refused(let reason), .broken(let reason): "\(call) has failed: \(reason)"
-    case .unanswered: "the server has not answered \(call) within \(Self.callSeconds) s"
+    case .unanswered: "the server has not answered \(call) within \(Self.timeLimit.components.seconds) s"
     }
   }
 }

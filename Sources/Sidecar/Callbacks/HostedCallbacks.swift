@@ -9,12 +9,10 @@ import Wire
 /// The callbacks of one process. They can change to other settings while it runs.
 package final class HostedCallbacks: Sendable {
   private struct State {
-    /// By cache.
-    var running: [String: RunningCallback] = [:]
-    var engines: [RunningEngineCalls] = []
+    var running: [Callback] = []
     /// The names that have to stay.
     var wanted: Set<String> = []
-    /// The former names of `engines` that have no events left.
+    /// The former names that have no events left.
     var retired: Set<String> = []
     /// Nil until the file has been read.
     var names: CallbackNames?
@@ -36,11 +34,11 @@ package final class HostedCallbacks: Sendable {
   private let retirements = Bell()
 
   /// `machine` tells this process from the others on the store.
-  package init(_ api: LocalAPI, machine: String, dataDirectory: String, isTemporary: Bool = false, logger: Logger) {
-    site = CallbackSite(api: api, dataDirectory: dataDirectory, isTemporary: isTemporary)
+  package init(_ site: CallbackSite, machine: String, logger: Logger) {
+    self.site = site
     self.machine = machine
     self.logger = logger
-    file = isTemporary ? nil : "\(dataDirectory)/callbacks"
+    file = site.isTemporary ? nil : "\(site.dataDirectory)/callbacks"
     failures = FailureLog(logger)
   }
 
@@ -61,7 +59,10 @@ package final class HostedCallbacks: Sendable {
     await endUpkeep()
     var names = await knownNames()
     let engines = names.engines(of: plan)
-    await stop(except: plan.caches, engines)
+    let duties: [CallbackState.Duty] =
+      plan.caches.map { .evictions(cache: $0.key, name: names.name(ofEvictionsIn: $0.key), $0.value) }
+      + engines.map { .engine($0) }
+    await stop(except: duties)
     let ofEvictions = plan.caches.keys.map { (CallbackName.short(in: $0), names.name(ofEvictionsIn: $0)) }
     let wanted = Set(ofEvictions.map(\.1) + engines.flatMap(\.allNames))
     names.taken.formUnion(wanted)
@@ -72,32 +73,26 @@ package final class HostedCallbacks: Sendable {
     }
     // A full disk needs its evictions most, so the callbacks start even if this fails.
     await storeNames()
-    for (cache, settings) in plan.caches where state.withLock({ $0.running[cache] == nil }) {
-      let one = RunningCallback(
-        cache: cache, settings, name: names.name(ofEvictionsIn: cache), site: site, logger: logger)
-      state.withLock { $0.running[cache] = one }
-      await one.start()
-    }
-    for engine in engines where !state.withLock({ $0.engines.contains { $0.engine == engine } }) { await start(engine) }
+    for duty in duties where !state.withLock({ $0.running.contains { $0.duty == duty } }) { await start(duty) }
     let upkeep = Task { await forgetOtherNames() }
     state.withLock { $0.upkeep = upkeep }
   }
 
-  private func start(_ engine: CallbackNames.Engine) async {
-    let one = RunningEngineCalls(engine, site: site, logger: logger) { [self] name in
+  private func start(_ duty: CallbackState.Duty) async {
+    let one: Callback = Callback(duty, site: site, logger: logger) { [self] name in
       state.withLock { _ = $0.retired.insert(name) }
       retirements.ring()
     }
     state.withLock { state in
-      state.engines.append(one)
-      state.retired.subtract(engine.allNames)
+      state.running.append(one)
+      if case .engine(let engine) = duty { state.retired.subtract(engine.allNames) }
     }
     await one.start()
   }
 
   package func stop() async {
     await endUpkeep()
-    await stop(except: [:], [])
+    await stop(except: [])
   }
 
   private func endUpkeep() async {
@@ -106,17 +101,11 @@ package final class HostedCallbacks: Sendable {
     await upkeep?.value
   }
 
-  private func stop(except caches: [String: CallbackSettings], _ engines: [CallbackNames.Engine]) async {
-    let ended = state.withLock { $0.running }.filter { caches[$0.key] != $0.value.settings }
-    let endedEngines = state.withLock { $0.engines }.filter { !engines.contains($0.engine) }
+  private func stop(except duties: [CallbackState.Duty]) async {
+    let ended: [Callback] = state.withLock { $0.running }.filter { !duties.contains($0.duty) }
     // These tasks do not inherit a cancellation, which would cut their wait short.
-    let stops =
-      ended.values.map { one in Task { await one.stop() } } + endedEngines.map { one in Task { await one.stop() } }
-    for task in stops { await task.value }
-    state.withLock { state in
-      for cache in ended.keys { state.running[cache] = nil }
-      state.engines.removeAll { !engines.contains($0.engine) }
-    }
+    for task in ended.map({ one in Task { await one.stop() } }) { await task.value }
+    state.withLock { $0.running.removeAll { !duties.contains($0.duty) } }
   }
 
   // MARK: Names
@@ -156,22 +145,24 @@ package final class HostedCallbacks: Sendable {
         pauses.reset()
         continue
       }
-      guard await site.pause(pauses.nextMilliseconds()) else { return }
+      guard await site.pause(.milliseconds(pauses.nextMilliseconds())) else { return }
       for name in await knownNames().taken.subtracting(wanted) where !Task.isCancelled { await forget(name) }
       await storeNames()
     }
   }
 
   private func forget(_ name: String) async {
-    let request = HTTPRequest(method: "DELETE", path: "/v1/subscribers/\(name)")
     let patience = Duration.milliseconds(Self.retryPauses.longestMilliseconds)
-    guard let response = await within(patience, { [api = site.api] in await api.answer(to: request) }) else { return }
+    let result = await within(patience) { [link = site.link] () async -> Result<Void, OpFailure> in
+      do throws(OpFailure) { return .success(try await link.forget(name)) } catch { return .failure(error) }
+    }
+    guard let result else { return }
     do {
-      if response.status != 404 { _ = try response.successfulBody() }
+      try result.get()
       state.withLock { _ = $0.names?.taken.remove(name) }
       logger.info("a callback has been removed, so no event waits for it", metadata: ["subscriber": "\(name)"])
     } catch {
-      failures.note("a removed callback cannot be forgotten; trying again", metadata: ["reason": "\(error)"])
+      failures.note("a removed callback cannot be forgotten; trying again", metadata: ["reason": "\(error.message)"])
     }
   }
 }

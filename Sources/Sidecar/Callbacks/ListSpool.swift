@@ -31,7 +31,7 @@ final class ListSpool: Sendable {
   deinit { if let file = file.withLock({ $0 }) { close(file.descriptor) } }
 
   /// `take` returns whether it wants the rest.
-  func list(_ cache: String, at server: ServerCalls, take: @Sendable ([UInt8]) async -> Bool) async
+  func list(_ cache: String, at server: any CalledServer, take: @Sendable ([UInt8]) async -> Bool) async
     -> BlobListing.Ending
   {
     let (parts, arrivals) = AsyncStream.makeStream(of: Part.self)

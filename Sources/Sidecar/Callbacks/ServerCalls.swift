@@ -1,35 +1,48 @@
+import HostSupport
 import LeaseholdCallbackCore
 import NIOCore
 import Synchronization
 import Wire
 
-/// The requests to a server.
-struct ServerCalls: Sendable {
+/// The server that a callback calls.
+package protocol CalledServer: Sendable {
+  func look() async -> SocketLook
+  /// It is sent only once, because a second try needs a new confirmation. `onConnection` is called just before that.
+  func post(_ call: Call, onConnection: (@Sendable () async -> Void)?) async -> CallOutcome
+  /// `take` gets the parts of a list, and returns whether to read on.
+  func list(_ cache: String, take: @Sendable (ByteBuffer) async -> Bool) async -> BlobListing.Ending
+}
+
+/// The requests to a server on its Unix socket.
+package struct ServerCalls: CalledServer {
   /// It is room for a framework's error page.
   private static let maxAnswerBytes = 1 << 20
   /// Servers wait longer, so they do not close a connection that is about to be used.
   private static let idleMilliseconds: Int64 = 500
 
+  private let socket: ServerSocket
   private let events: WebClient
   private let listings: WebClient
 
-  init(socketPath: String) {
+  package init(socketPath: String) {
+    socket = ServerSocket(path: socketPath)
     var limits = WebClient.Limits()
     limits.answerTimeout = .seconds(BlobListing.partSeconds)
     listings = WebClient(.unix(path: socketPath), limits: limits)
-    limits.answerTimeout = .seconds(CallOutcome.callSeconds)
+    limits.answerTimeout = TimeAmount(CallOutcome.timeLimit)
     limits.maxAnswerBytes = Self.maxAnswerBytes
     limits.idleTimeout = .milliseconds(Self.idleMilliseconds)
-    limits.maxConnections = CallQueue.callsAtOnce
+    limits.maxConnections = CallWindow.most
     events = WebClient(.unix(path: socketPath), limits: limits)
   }
 
-  /// It is sent only once, because a second try needs a new confirmation.
-  func post(_ body: [UInt8], to path: String) async -> CallOutcome {
+  package func look() async -> SocketLook { await BlockingThreads.run { socket.look() } }
+
+  package func post(_ call: Call, onConnection: (@Sendable () async -> Void)?) async -> CallOutcome {
     do {
       let answer = try await events.send(
-        "POST", path, headers: [("Content-Type", "application/json")], body: ByteBuffer(bytes: body),
-        isIdempotent: false)
+        "POST", call.path, headers: [("Content-Type", "application/json")], body: ByteBuffer(bytes: call.body),
+        isIdempotent: false, onConnection: onConnection)
       return .answered(ServerAnswer(answer))
     } catch {
       switch error {
@@ -40,8 +53,7 @@ struct ServerCalls: Sendable {
     }
   }
 
-  /// `take` gets the parts of a list, and returns whether to read on.
-  func list(_ cache: String, take: @Sendable (ByteBuffer) async -> Bool) async -> BlobListing.Ending {
+  package func list(_ cache: String, take: @Sendable (ByteBuffer) async -> Bool) async -> BlobListing.Ending {
     let other = Mutex<WebAnswer?>(nil)
     var ending = BlobListing.Ending.complete
     do {

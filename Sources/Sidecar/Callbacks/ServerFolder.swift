@@ -5,8 +5,13 @@ import Primitives
 import Synchronization
 import TextFormats
 
-/// Measures the disk of a callback's `disk`, and words the result as a server's own report.
-final class ServerFolder: Sendable {
+/// Measures the disk of a callback's `disk`.
+package final class ServerFolder: Sendable {
+  package struct Space: Sendable {
+    /// Those of a server's own report.
+    let fields: JSONValue
+  }
+
   private static let patience = Duration.seconds(1)
   /// Rounds follow each other much faster while evictions run.
   private static let minPauseMilliseconds: Int64 = 200
@@ -21,8 +26,8 @@ final class ServerFolder: Sendable {
     self.cache = cache
   }
 
-  /// Returns the subscriber's request. Nil if the last measurement is recent, or still hangs.
-  func measure() async -> Result<String, CallbackReport.Problem>? {
+  /// Nil if the last measurement is recent, or still hangs.
+  func measure() async -> Result<Space, CallbackReport.Problem>? {
     let now = SidecarClock.system.monotonicMilliseconds()
     guard now >= nextMilliseconds.load(ordering: .relaxed), !isMeasuring.exchange(true, ordering: .relaxed) else {
       return nil
@@ -38,7 +43,7 @@ final class ServerFolder: Sendable {
       ?? .failure(problem("its file system does not answer", remedy: "check whether the disk or its server hangs"))
   }
 
-  private func report() -> Result<String, CallbackReport.Problem> {
+  private func report() -> Result<Space, CallbackReport.Problem> {
     var status = stat()
     var space = statvfs()
     guard stat(path, &status) == 0, statvfs(path, &space) == 0 else { return .failure(problem(errno)) }
@@ -51,22 +56,12 @@ final class ServerFolder: Sendable {
     guard space.f_blocks > 0 else {
       return .failure(problem("its file system tells no size", remedy: "name the folder with the blobs in `disk`"))
     }
-    var writer = JSONWriter()
-    writer.object { writer in
-      writer.member("op", "stat")
-      writer.object("disk") { encode(space, into: &$0) }
+    var numbers: [(name: String, value: Int64)] = [("free", space.freeBytes), ("total", space.totalBytes)]
+    if space.f_files > 0 {
+      numbers += [("free_inodes", Int64(clamping: space.f_favail)), ("total_inodes", Int64(clamping: space.f_files))]
     }
-    return .success(String(decoding: writer.bytes, as: UTF8.self))
-  }
-
-  private func encode(_ space: statvfs, into writer: inout JSONWriter) {
-    writer.member("cache", cache)
-    writer.member("root", path)
-    writer.member("free", space.freeBytes)
-    writer.member("total", space.totalBytes)
-    guard space.f_files > 0 else { return }
-    writer.member("free_inodes", Int64(clamping: space.f_favail))
-    writer.member("total_inodes", Int64(clamping: space.f_files))
+    let place: [JSONMember] = [JSONMember("cache", .text(cache)), JSONMember("root", .text(path))]
+    return .success(Space(fields: .object(place + numbers.map { JSONMember($0.name, .integer($0.value)) })))
   }
 
   private func hidden(_ folder: String) -> CallbackReport.Problem {

@@ -32,17 +32,22 @@ struct ServerSocket {
   private func problem(_ code: Int32) -> CallbackReport.Problem {
     if code == ENOENT || code == EACCES, let folder = HiddenFolders().folder(above: path) {
       return .init(
-        "the service's unit hides \(folder)", remedy: "move the socket to a folder such as /run/my-cache")
+        "the service's unit hides \(folder)", remedy: "move the socket to a folder such as /run/my-cache",
+        code: .hiddenSocket)
     }
     switch code {
     case ENOENT: return .noSocket
     case ECONNREFUSED: return .noListener
     case EACCES:
       let remedy = FileAccess.remedy(path, .write) ?? "let the user \(geteuid()) write to the socket"
-      return .init("it has no permission for that socket", remedy: remedy)
+      return .init("it has no permission for that socket", remedy: remedy, code: .noPermission)
     case ENOTSOCK:
-      return .init("that file is not a stream socket", remedy: "correct `callback`, or let the server replace the file")
-    default: return .init("that socket cannot be used (\(describe(code)))", remedy: "check the path in `callback`")
+      return .init(
+        "that file is not a stream socket", remedy: "correct `callback`, or let the server replace the file",
+        code: .unusableSocket)
+    default:
+      return .init(
+        "that socket cannot be used (\(describe(code)))", remedy: "check the path in `callback`", code: .unusableSocket)
     }
   }
 }

@@ -8,6 +8,7 @@ import socket
 import time
 import unittest
 
+from called_server import CalledServer
 from etcd_client import grpc
 from fleet import MEMBERS, Fleet, Repeater, Subscriber, checked
 from harness import (
@@ -414,6 +415,49 @@ class Upgrade(unittest.TestCase):
         fleet.kill("m2")
         fleet.cluster("replace", "m2")
         fleet.start("m2")
+
+    def test_callbacks_at_attached_sidecars_of_both_releases_lose_no_event(self):
+        space, released = Workspace(), os.environ["LEASEHOLD_RELEASED"]
+        self.addCleanup(space.close)
+        fleet = Fleet(space, ["c:ttl=7d"], program=released)
+        fleet.start(*MEMBERS, program=released)
+        servers = {name: CalledServer(space, space / f"{name}.sock") for name in ("old", "new", "late")}
+        for name in servers:
+            fleet.cluster("attach", name, f"--cache=c:callback=unix:{space}/{name}.sock;kinds=pipeline-cancel")
+            fleet.start(name, program=None if name == "new" else released)
+        wait_until(lambda: all(server.listings for server in servers.values()), "the subscriptions")
+        wait_until(lambda: len(fleet.call("new", "GET", "/v1/subscribers")[1]["subscribers"]) == 2 * len(servers), "the engines")
+        # Its calls wait under the release, and arrive after its own upgrade.
+        servers["late"].stop()
+        numbers, cancelled, evicted = itertools.count(), [], []
+
+        def work():
+            name = f"n{next(numbers)}"
+            if fleet.call("new", "POST", f"/v1/pipelines/{name}/cancel", {})[0] == 202:
+                cancelled.append(name)
+            entries = [{"key": f"{name}-blob"}, {"key": f"{name}-action", "refs": [f"{name}-blob"]}]
+            is_registered = fleet.call("old", "POST", "/v1/caches/c/entries", entries)[0] == 200
+            if is_registered and fleet.call("old", "DELETE", f"/v1/caches/c/entries/{name}-blob")[0] == 202:
+                evicted.append(name)
+
+        def wait_for_work():
+            goal = len(evicted) + 5
+            wait_until(lambda: len(evicted) >= goal, "further events", 60)
+
+        load = Repeater(space, work, 0.05)
+        for name in [*MEMBERS, "late"]:
+            wait_for_work()
+            fleet.processes[name].stop()
+            fleet.start(name)
+        wait_for_work()
+        load.finish()
+        servers["late"] = CalledServer(space, space / "late.sock")
+        for name, server in servers.items():
+            wait_until(lambda server=server: {event["id"] for event in server.events("/pipeline-cancel")} >= set(cancelled)
+                       and set(server.keys()) >= {f"{one}-blob" for one in evicted}, f"the calls at {name}", 90)
+            keys = server.keys()
+            self.assertEqual([], [one for one in evicted if keys.index(f"{one}-action") > keys.index(f"{one}-blob")], name)
+        wait_until(lambda: "✗" not in fleet.doctor("new"), lambda: f"the health in {fleet.doctor('new')}", 60)
 
 
 if __name__ == "__main__":

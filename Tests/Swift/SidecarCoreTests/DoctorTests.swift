@@ -215,9 +215,21 @@ import TextFormats
     #expect(full.map(\.mark) == [.fault])
     let low = troubles {
       $0.caches[0].freeSpace = "60%"
+      $0.caches[0].subscribers[0].diskVerdict = DiskVerdict(isShort: true, isBelowHardMark: false)
     }
     #expect(low.map(\.mark) == [.note])
+    #expect(troubles { $0.caches[0].freeSpace = "60%" }.isEmpty, "a member of 0.12 gives no verdict")
     #expect(low[0].text.contains("size=free=60%"))
+  }
+
+  @Test("A minimum is not called impossible while the entries are being counted", arguments: [true, false])
+  func uncountedEntries(isCounted: Bool) {
+    let found = troubles { checkup in
+      checkup.caches[0].freeSpace = "60%"
+      checkup.caches[0].liveBytes = 1
+      checkup.caches[0].isCounted = isCounted
+    }
+    #expect(found.contains { $0.text.contains("cannot be kept") } == isCounted)
   }
 
   @Test(

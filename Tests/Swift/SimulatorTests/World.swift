@@ -66,6 +66,8 @@ final class World {
   var cacheOracle = CacheOracle()
   /// Set before the start. The sidecars then serve a CI engine instead of caches.
   var engine: EngineUsers?
+  /// Set before the start, and after `engine`.
+  var callback: SimulatedCallback?
   var steps = 0
   var policies = SimulatedSidecar.policies
   var countsDowntime = false

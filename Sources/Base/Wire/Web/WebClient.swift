@@ -61,21 +61,23 @@ package final class WebClient: Sendable {
   /// query.
   ///
   /// A server may close an unused connection at any time. A request that meets this is sent again over a new connection
-  /// if it is idempotent: by its method, or because `isIdempotent` says so.
+  /// if it is idempotent: by its method, or because `isIdempotent` says so. `onConnection` is called just before each try.
   package func send(
     _ method: String, _ target: String, headers: [(name: String, value: String)] = [],
-    body: ByteBuffer = ByteBuffer(), isIdempotent: Bool? = nil
+    body: ByteBuffer = ByteBuffer(), isIdempotent: Bool? = nil, onConnection: (@Sendable () async -> Void)? = nil
   ) async throws(WebFailure) -> WebAnswer {
     guard await turns.take() else { throw .cancelled }
     defer { turns.giveBack() }
     let request = request(method, target, headers, body)
     if let connection = takeIdle() {
+      await onConnection?()
       let outcome = await connection.send(request)
       guard case .failed(.interrupted, hasBegun: false) = outcome, !Task.isCancelled,
         isIdempotent ?? Self.idempotentMethods.contains(method)
       else { return try finish(outcome, on: connection) }
     }
     let connection = try await connect()
+    await onConnection?()
     return try finish(await connection.send(request), on: connection)
   }
 

@@ -94,7 +94,8 @@ package struct JanitorProgram: Sendable {
   package func run(_ store: some JanitorStore, in host: (any JanitorHost)? = nil, _ control: Control)
     throws(JanitorError) -> JanitorTotals
   {
-    let name = (name ?? Self.subscriber(of: cache) + store.subscription.suffix) + (isDryRun ? "-dry-run" : "")
+    let name =
+      (name ?? Self.subscriber(of: cache) + store.subscription.suffix) + (isDryRun ? SubscriberRole.dryRunSuffix : "")
     var connection = JanitorConnection(self, name: name, store, in: host, control)
     return try connection.run()
   }

@@ -83,8 +83,10 @@ package final class ActionReader: Sendable {
 
   /// Whether the cache's files are on another machine, whose janitor reads them.
   private func isLeftToAttachedRoot(_ cache: String) -> Bool {
-    let prefix = CacheRoots.prefixOfAttachedJanitors(of: cache)
-    return !hasContent(cache) && roster.directory.waiters(for: .max, cache: cache).contains { $0.hasPrefix(prefix) }
+    guard !hasContent(cache) else { return false }
+    return roster.directory.waiters(for: .max, cache: cache).contains {
+      SubscriberRole($0).machine(withRootOf: cache) != nil
+    }
   }
 
   package func backlog(of cache: String) -> Backlog { states.withLock { $0[cache]?.backlog ?? Backlog() } }

@@ -15,7 +15,7 @@ extension EventHub {
   package func takeFromWaitingCallback(
     _ ops: [SubscriberOp], name: String, at sidecar: String?
   ) async throws(OpFailure) -> Bool {
-    guard CallbackName(name)?.isForEngine == false, !hasSubscribed(name, at: sidecar) else { return false }
+    guard SubscriberRole(name).callback?.isForEngine == false, !hasSubscribed(name, at: sidecar) else { return false }
     let now = context.clock.monotonicMilliseconds()
     if ops.count == 1, case .callback(let report) = ops[0] {
       waitingCallbacks.withLock { $0.note(report, of: name, at: now) }
@@ -28,7 +28,7 @@ extension EventHub {
 
   /// Removes the mark of a callback whose setting has gone.
   package func unmark(_ name: String) async throws(OpFailure) {
-    guard let callback = CallbackName(name), directory.markedCallbacks.contains(callback) else { return }
+    guard let callback = SubscriberRole(name).callback, directory.markedCallbacks.contains(callback) else { return }
     let key: Bytes = context.layout.nameExpiry(CallbackMark.prefix + name)
     try await asking { () async throws(SidecarStoreError) in
       _ = try await self.context.store.commit([Transition(operations: [.delete(DeleteRequest(.single(key)))])])
@@ -39,7 +39,9 @@ extension EventHub {
 
   /// Makes or confirms the callback's `CallbackMark`, unless another callback of its cache has subscribed.
   private func mark(_ name: String) async throws(SidecarStoreError) {
-    guard let callback = CallbackName(name), let cache = callback.cache, context.caches[cache] != nil else { return }
+    guard let callback = SubscriberRole(name).callback, let cache = callback.cache, context.caches[cache] != nil else {
+      return
+    }
     let known: SubscriberDirectory = directory
     let isNew: Bool = !known.markedCallbacks.contains(callback)
     let hasRoom: Bool = !isNew || known.markedCallbacks.count < Self.maxSubscribers

@@ -125,7 +125,7 @@ package final class EventHub: Sendable {
 
   /// See `Checkup.Cache.hasTemporaryRoots`.
   package func hasTemporaryRoots(_ cache: String) -> Bool {
-    expiringNames.names.contains { $0.hasPrefix(CacheRoots.prefixOfAttachedJanitors(of: cache)) }
+    expiringNames.names.contains { SubscriberRole($0).machine(withRootOf: cache) != nil }
   }
 
   /// The number by which the records of subscribers name this process.

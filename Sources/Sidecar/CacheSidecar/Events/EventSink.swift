@@ -1,15 +1,16 @@
+import DeliveryCore
 import NIOCore
 import Primitives
 import Synchronization
 
-/// Receives a subscriber's lines. It can be used from any thread, one call at a time.
+/// Receives a subscriber's messages. It can be used from any thread, one call at a time.
 package protocol EventSink: AnyObject, Sendable {
-  /// Collects bytes, which `flush` sends.
-  func send(_ bytes: [UInt8])
+  /// Collects messages, which `flush` sends.
+  func send(_ message: EventMessage)
   /// Ends one round of sends. Returns true if the sink is complete and the subscriber must be detached.
   func flush() -> Bool
-  /// Sends the remaining bytes and these, and then closes.
-  func close(after bytes: [UInt8])
+  /// Sends the remaining messages and this one, and then closes.
+  func close(with message: EventMessage?)
   /// Too many bytes are unsent, or the connection is closed. No more events are read for this sink until it is writable
   /// again.
   var isCongested: Bool { get }
@@ -98,6 +99,10 @@ package final class StreamOutlet: EventSink {
 
   /// Whether the connection is closed.
   package var isClosed: Bool { counters.withLock { $0.isClosed } }
+
+  package func send(_ message: EventMessage) { send(message.bytes) }
+
+  package func close(with message: EventMessage?) { close(after: message?.bytes ?? []) }
 
   package func send(_ bytes: [UInt8]) {
     counters.withLock { counters in
@@ -202,7 +207,7 @@ package final class PollSink: EventSink {
 
   package var isCongested: Bool { false }
 
-  package func send(_ bytes: [UInt8]) { state.withLock { $0.collected.append(contentsOf: bytes) } }
+  package func send(_ message: EventMessage) { state.withLock { message.encodeLines(into: &$0.collected) } }
 
   package func flush() -> Bool {
     let bytes = state.withLock { $0.collected }
@@ -211,7 +216,7 @@ package final class PollSink: EventSink {
     return true
   }
 
-  package func close(after bytes: [UInt8]) { complete(.closed(bytes)) }
+  package func close(with message: EventMessage?) { complete(.closed(message?.bytes ?? [])) }
 
   package func complete(_ outcome: Outcome) {
     let finish = state.withLock { state in

@@ -91,7 +91,7 @@ package final class SubscriberRoster: Sendable {
     let prefix: Bytes = context.layout.nameExpiry(CallbackMark.prefix)
     let found = try await context.store.range(RangeQuery(.prefix(prefix)))
     let names: [CallbackName] = found.records.compactMap { stored in
-      CallbackName(String(decoding: stored.key.array[prefix.count...], as: UTF8.self))
+      SubscriberRole(String(decoding: stored.key.array[prefix.count...], as: UTF8.self)).callback
     }
     committed.withLock { $0.learn(markedCallbacks: Set(names), revision: found.revision) }
   }

@@ -24,6 +24,7 @@ package actor SubscriberService {
   private static let absenceMilliseconds: Int64 = 5_000
 
   package nonisolated let name: String
+  private let role: SubscriberRole
   private let journal: JournalWriter
   private let janitors: JanitorReports
   private let committer: AcknowledgementCommitter
@@ -63,6 +64,7 @@ package actor SubscriberService {
     self.janitors = janitors
     self.logger = logger
     self.onForget = onForget
+    role = SubscriberRole(name)
     journal = committer.journal
     failures = FailureLog(logger)
     let bounds = journal.bounds
@@ -117,11 +119,7 @@ package actor SubscriberService {
 
   package func attach(_ connection: UInt64, _ subscription: Subscription, _ kind: AttachmentKind, _ sink: any EventSink)
   {
-    guard !isRetired else {
-      var bytes: [UInt8] = []
-      EventMessage.refused(.fenced, "a newer connection has subscribed as \(name)").encodeLines(into: &bytes)
-      return sink.close(after: bytes)
-    }
+    guard !isRetired else { return sink.close(with: .refused(.fenced, "a newer connection has subscribed as \(name)")) }
     sinks[connection] = sink
     if callback != nil { callbackAtMilliseconds = committer.context.clock.monotonicMilliseconds() }
     let node = subscription.attachedSidecar ?? committer.roster.node
@@ -200,6 +198,14 @@ package actor SubscriberService {
     process(.op(op, request: request))
   }
 
+  /// Returns the answer to each request.
+  package func perform(_ ops: [SubscriberOp]) async -> [EventMessage] {
+    await withCheckedContinuation { continuation in
+      let sheet: AnswerSheet = AnswerSheet(count: ops.count) { continuation.resume(returning: $0) }
+      for (index, op) in ops.enumerated() { perform(op, connection: nil) { sheet.fill(index, $0) } }
+    }
+  }
+
   private func take(_ report: CallbackReport) {
     if (report.listing == nil) != (callback?.listing == nil) { committer.context.limitsAreDue.ring() }
     callback = report
@@ -208,17 +214,40 @@ package actor SubscriberService {
     if report.calls?.isAbsence == true { janitors.forgetReport(from: name) }
   }
 
+  /// Whether each of these deletions is still due, as `wip` would say.
+  package func areDue(_ sequences: [UInt64]) async throws(SidecarStoreError) -> [Bool] {
+    let verdicts: [UInt64: EventMessage] = try await verdicts(on: sequences)
+    return sequences.map { sequence in
+      guard case .ok? = verdicts[sequence] else { return false }
+      return !state.isSettled(sequence)
+    }
+  }
+
+  /// The store is read after the call has begun, so the result includes each hit and each pin that has been answered before.
+  private func verdicts(on sequences: [UInt64]) async throws(SidecarStoreError) -> [UInt64: EventMessage] {
+    var orders: [NumberedOrder] = []
+    var others: [UInt64] = []
+    for sequence in sequences {
+      if let order = state.order(of: sequence) { orders.append((sequence, order)) } else { others.append(sequence) }
+    }
+    if !others.isEmpty {
+      // Another sidecar may just have delivered the event.
+      if others.max() ?? 0 > journal.head { try await journal.catchUp() }
+      orders += try await journal.deletionOrders(among: others, in: state.scope)
+    }
+    let verdicts = zip(orders, try await journal.entries(of: orders)).map { numbered, stored in
+      (numbered.sequence, numbered.order.confirmation(of: numbered.sequence, for: stored))
+    }
+    return Dictionary(verdicts) { first, _ in first }
+  }
+
   /// Answers each `wip` from the store. Those that come during one read share the next.
   private func confirm() async {
     while let questions = confirmations.nextRound() {
       var verdicts: [UInt64: EventMessage] = [:]
       let sequences = questions.map(\.sequence)
       do throws(SidecarStoreError) {
-        // Another sidecar may just have delivered the event.
-        if sequences.max() ?? 0 > journal.head { try await journal.catchUp() }
-        for (sequence, found) in try await journal.deletionOrders(among: sequences, in: state.scope) {
-          verdicts[sequence] = found.order.confirmation(of: sequence, for: found.stored)
-        }
+        verdicts = try await self.verdicts(on: sequences)
       } catch {
         failures.note("evictions cannot be confirmed", metadata: ["subscriber": "\(name)", "error": "\(error)"])
         for sequence in sequences {
@@ -280,8 +309,7 @@ package actor SubscriberService {
 
   package func heartbeat(_ connection: UInt64) {
     guard state.connection == connection, let sink = sinks[connection] else { return }
-    let message = EventMessage.heartbeat(head: journal.head, acknowledged: state.cursor.floor)
-    send(message, to: sink)
+    sink.send(.heartbeat(head: journal.head, acknowledged: state.cursor.floor))
     if sink.flush() { process(.detached(connection: connection)) }
   }
 
@@ -319,17 +347,11 @@ package actor SubscriberService {
     touched = []
   }
 
-  private func send(_ message: EventMessage, to sink: any EventSink) {
-    var bytes: [UInt8] = []
-    message.encodeLines(into: &bytes)
-    sink.send(bytes)
-  }
-
   private func carryOut(_ action: SubscriberAction, touched: inout Set<UInt64>) {
     switch action {
     case .send(let connection, let message):
       guard let sink = sinks[connection] else { return }
-      send(message, to: sink)
+      sink.send(message)
       touched.insert(connection)
     case .deliver(let connection, let events, let batch):
       guard let sink = sinks[connection] else { return }
@@ -343,28 +365,16 @@ package actor SubscriberService {
     case .keep(let request, let sequence, let entry, let ttl):
       Task { await keep(request: request, sequence, entry, ttl) }
     case .forget(let request): forget(request)
-    case .close(let connection, let message):
-      guard let sink = sinks.removeValue(forKey: connection) else { return }
-      var bytes: [UInt8] = []
-      message?.encodeLines(into: &bytes)
-      sink.close(after: bytes)
+    case .close(let connection, let message): sinks.removeValue(forKey: connection)?.close(with: message)
     }
   }
 
   private func deliver(_ events: [EvictEvent], batch: Int, to sink: any EventSink) {
-    var bytes: [UInt8] = []
-    bytes.reserveCapacity(events.count * 200)
     if batch > 1 {
-      var start = 0
-      while start < events.count {
-        let end = min(start + batch, events.count)
-        EventMessage.evictBatch(Array(events[start..<end])).encodeLines(into: &bytes)
-        start = end
-      }
+      for part in events.parts(of: batch) { sink.send(.evictBatch(Array(part))) }
     } else {
-      for event in events { EventMessage.evict(event).encodeLines(into: &bytes) }
+      for event in events { sink.send(.evict(event)) }
     }
-    sink.send(bytes)
     journal.delivered(events.lazy.filter { $0.attempt == 1 }.map(\.sequence))
   }
 
@@ -373,9 +383,11 @@ package actor SubscriberService {
       var readings = try await journal.items(from: from, limit: limit).map {
         JournalReading(sequence: $0.sequence, item: $0.item, isDue: false)
       }
-      try await journal.markDeletingCancels(in: &readings, scope)
+      try await journal.markDeletingCancels(in: &readings, scope, needsRefs: role.callback != nil)
       // The check must be the last read of the store, because it cannot see a hit that comes after it.
       try await check(&readings, scope)
+      // A callback confirms each deletion later, so it may have one more read.
+      if role.callback != nil { try await journal.addRefs(to: &readings) }
       process(.read(readings))
     } catch {
       failures.note("the journal cannot be read", metadata: ["subscriber": "\(name)", "error": "\(error)"])
@@ -440,7 +452,7 @@ package actor SubscriberService {
       }
       let outcome = try await committer.keep(entry, sequence: sequence, ttlMilliseconds: ttl)
       // A janitor keeps a file for many reasons, and its vetoes must not hide that the reports are missing.
-      if outcome == .kept, !name.hasPrefix(CacheRoots.prefixOfJanitors), !janitors.isJanitor(name, of: entry.cache) {
+      if outcome == .kept, !role.isJanitor, !janitors.isJanitor(name, of: entry.cache) {
         committer.context.metrics.countVeto(in: entry.cache)
       }
       process(.kept(request: request, sequence: sequence, outcome))
@@ -465,7 +477,7 @@ package actor SubscriberService {
       onForget(name)
       answer?(.ok(.plain(op: "unsub")))
       guard let connection = state.connection, let sink = sinks.removeValue(forKey: connection) else { return }
-      sink.close(after: [])
+      sink.close(with: nil)
       process(.detached(connection: connection))
     case .failure(let error):
       isBeingForgotten = false

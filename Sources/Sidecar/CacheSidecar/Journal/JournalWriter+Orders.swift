@@ -2,14 +2,15 @@ import DeliveryCore
 import Primitives
 import SidecarCore
 
+typealias NumberedOrder = (sequence: UInt64, order: DeletionOrder)
+
 /// Finds out which events still tell a subscriber to delete a blob.
 extension JournalWriter {
-  /// The orders among these events, each with the present state of its entry. The store is read after the call has
-  /// begun, so the result includes each hit and each pin that has been answered before.
+  /// The orders among these events.
   func deletionOrders(
     among sequences: [UInt64], in scope: SubscriberScope
-  ) async throws(SidecarStoreError) -> [UInt64: (order: DeletionOrder, stored: StoredEntry)] {
-    var orders: [(sequence: UInt64, order: DeletionOrder)] = []
+  ) async throws(SidecarStoreError) -> [NumberedOrder] {
+    var orders: [NumberedOrder] = []
     var cancels: [UInt64: UInt64] = [:]
     for (sequence, item) in try await items(numbered: sequences) {
       switch item {
@@ -23,21 +24,40 @@ extension JournalWriter {
     for (sequence, eviction) in cancels {
       if let order = cancelled[eviction].flatMap(DeletionOrder.init(cancelOf:)) { orders.append((sequence, order)) }
     }
-    if orders.isEmpty { return [:] }
-    let entries = try await context.store.entriesWithoutMarkers(orders.map(\.order.entry))
-    return Dictionary(uniqueKeysWithValues: zip(orders, entries).map { ($0.sequence, (order: $0.order, stored: $1)) })
+    return orders
+  }
+
+  /// The present state of their entries.
+  func entries(of orders: [NumberedOrder]) async throws(SidecarStoreError) -> [StoredEntry] {
+    orders.isEmpty ? [] : try await context.store.entriesWithoutMarkers(orders.map(\.order.entry))
+  }
+
+  /// Gives the due evictions their refs. Only the records that have some are read.
+  func addRefs(to readings: inout [JournalReading]) async throws(SidecarStoreError) {
+    var unread: [(place: Int, entry: EntryName)] = []
+    for place in readings.indices where readings[place].isDue {
+      guard case .evict(let entry, _, _, _, _, _, _) = readings[place].item else { continue }
+      readings[place].refs = []
+      if readings[place].recordRevision == 0 { unread.append((place, entry)) }
+    }
+    if unread.isEmpty { return }
+    for (one, stored) in zip(unread, try await context.store.entriesWithoutMarkers(unread.map(\.entry))) {
+      readings[one.place].refs = stored.record?.refs ?? []
+    }
   }
 
   /// Marks the cancels after which the blob is to be deleted all the same.
-  func markDeletingCancels(in readings: inout [JournalReading], _ scope: SubscriberScope)
+  func markDeletingCancels(in readings: inout [JournalReading], _ scope: SubscriberScope, needsRefs: Bool)
     async throws(SidecarStoreError)
   {
     let places = readings.indices.filter { if case .cancel = readings[$0].item { true } else { false } }
     if places.isEmpty { return }
     let orders = try await deletionOrders(among: places.map { readings[$0].sequence }, in: scope)
-    for place in places {
-      guard let (order, stored) = orders[readings[place].sequence], order.holds(for: stored) else { continue }
-      readings[place].requestedAtMilliseconds = order.requestedAtMilliseconds
+    let placesBySequence = Dictionary(uniqueKeysWithValues: places.map { (readings[$0].sequence, $0) })
+    for (numbered, stored) in zip(orders, try await entries(of: orders)) where numbered.order.holds(for: stored) {
+      guard let place = placesBySequence[numbered.sequence] else { continue }
+      readings[place].requestedAtMilliseconds = numbered.order.requestedAtMilliseconds
+      if needsRefs { readings[place].refs = stored.record?.refs ?? [] }
     }
   }
 

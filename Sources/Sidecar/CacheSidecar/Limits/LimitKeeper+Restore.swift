@@ -24,7 +24,7 @@ extension LimitKeeper {
     return mark.holdsSizeLimit(serverSince: serverSince, at: now)
   }
 
-  private static func isCallback(_ name: String) -> Bool { CallbackName(name) != nil }
+  private static func isCallback(_ name: String) -> Bool { SubscriberRole(name).callback != nil }
 
   private func waitsForReports(of cache: SidecarCache) -> Bool {
     let now: Int64 = context.clock.monotonicMilliseconds()

@@ -15,8 +15,8 @@ package struct CallbackName: Hashable, Sendable {
     self.machine = machine
   }
 
-  /// Nil for the name of another subscriber.
-  package init?(_ name: String) {
+  /// Nil for the name of another subscriber. See `SubscriberRole`.
+  init?(_ name: String) {
     guard name.hasPrefix(Self.word), let at = name.firstIndex(of: "@") else { return nil }
     var middle = name[..<at].dropFirst(Self.word.count)
     isForEngine = middle.hasSuffix(Self.engineSuffix)

@@ -4,28 +4,50 @@ import TextFormats
 /// any member.
 package struct CallbackReport: Hashable, Sendable {
   package struct Problem: Error, Hashable, Sendable {
+    package enum Code: String, CaseIterable, Hashable, Sendable {
+      case noSocket = "no-socket"
+      case noListener = "no-listener"
+      case hiddenSocket = "hidden-socket"
+      case noPermission = "no-permission"
+      case unusableSocket = "unusable-socket"
+      case noConnection = "no-connection"
+      case failingCall = "failing-call"
+      case other
+    }
+
+    /// 0.12 knows these two by their reasons, which must therefore stay as they are.
     package static let noSocket = Problem(
       "there is no such socket",
-      remedy: "start the server, or correct `callback`; in containers, both must mount the socket's folder")
-    package static let noListener = Problem("no server listens on that socket", remedy: "start the server")
+      remedy: "start the server, or correct `callback`; in containers, both must mount the socket's folder",
+      code: .noSocket)
+    package static let noListener = Problem(
+      "no server listens on that socket", remedy: "start the server", code: .noListener)
 
+    package let code: Code
     package let reason: String
     package let remedy: String
 
     /// Whether the only trouble is that no server runs.
-    package var isAbsence: Bool { reason == Self.noSocket.reason || reason == Self.noListener.reason }
+    package var isAbsence: Bool { code == .noSocket || code == .noListener }
 
-    package init(_ reason: String, remedy: String) {
+    package init(_ reason: String, remedy: String, code: Code = .other) {
+      self.code = code
       self.reason = reason
       self.remedy = remedy
     }
 
     fileprivate init?(fields: JSONValue?) {
       guard case .text(let reason)? = fields?["reason"], case .text(let remedy)? = fields?["remedy"] else { return nil }
-      self.init(reason, remedy: remedy)
+      guard case .text(let code)? = fields?["code"] else {
+        // 0.12 sends no code.
+        self = [Self.noSocket, Self.noListener].first { $0.reason == reason } ?? Problem(reason, remedy: remedy)
+        return
+      }
+      self.init(reason, remedy: remedy, code: Code(rawValue: code) ?? .other)
     }
 
     fileprivate func encode(into writer: inout JSONWriter) {
+      writer.member("code", code.rawValue)
       writer.member("reason", reason)
       writer.member("remedy", remedy)
     }
@@ -102,7 +124,7 @@ package struct CallbackReport: Hashable, Sendable {
   }
 
   /// The same for all caches whose callbacks have one socket on one machine.
-  package func server(ofSubscriber name: String) -> String { "\(socket) \(name.drop { $0 != "@" })" }
+  package func server(ofSubscriber name: String) -> String { "\(socket) @\(SubscriberRole(name).machine ?? "")" }
 
   package func encode(into writer: inout JSONWriter) {
     writer.member("socket", socket)

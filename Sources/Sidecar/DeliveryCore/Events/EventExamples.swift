@@ -84,7 +84,7 @@ package enum EventExamples {
     case .hello: .evict(eviction(.expired, key: "k"))
     case .evict: .evictBatch([eviction(.expired, key: "k")])
     case .evictBatch: .cancel(sequence: 8, of: 7, EntryName(cache: "c", key: "k"), generation: 2)
-    case .cancel(let sequence, let of, let entry, let generation, nil):
+    case .cancel(let sequence, let of, let entry, let generation, nil, _):
       .cancel(sequence: sequence, of: of, entry, generation: generation, requestedAtMilliseconds: 0)
     case .cancel: .notice(sequence: 8, .pipelineCancel(id: "i", by: "ada", note: "why"), stamp)
     case .notice(_, .pipelineCancel, _):

@@ -39,8 +39,9 @@ extension EventMessage {
     case .evict(let event):
       writer.member("t", "evict")
       event.encodeFields(into: &writer)
+      writer.refs(event.refs)
     case .evictBatch: preconditionFailure("a batch is encoded by encodeBatch")
-    case .cancel(let sequence, let of, let entry, let generation, let requestedAt):
+    case .cancel(let sequence, let of, let entry, let generation, let requestedAt, let refs):
       writer.member("t", "cancel")
       writer.member("seq", sequence)
       writer.member("of", of)
@@ -50,6 +51,7 @@ extension EventMessage {
       if let requestedAt {
         writer.member("why", EvictionReason.deleted.text)
         writer.member("used", timestamp: requestedAt)
+        writer.refs(refs)
       }
     case .notice(let sequence, let notice, let stamp):
       notice.encodeFields(sequence, into: &writer)
@@ -85,7 +87,10 @@ extension EventMessage {
     }
     for event in events {
       let end = writer.bytes.count
-      writer.object { event.encodeFields(into: &$0) }
+      writer.object { writer in
+        event.encodeFields(into: &writer)
+        writer.refs(event.refs)
+      }
       if writer.bytes.count - start + frameBytes > Limits.maxEventLineBytes { endLine(at: end) }
     }
     endLine(at: writer.bytes.count)
@@ -131,7 +136,46 @@ extension NoticeStamp {
   }
 }
 
+extension JSONWriter {
+  /// With six bytes for each one that needs an escape, an event still fits its line.
+  private static let maxRefsBytes: Int = 8 << 10
+
+  /// Leaves out refs that do not fit into a line, or are not text. The callback then asks for them.
+  fileprivate mutating func refs(_ refs: [Bytes]?) {
+    guard let refs, refs.reduce(0, { $0 + $1.count + 1 }) <= Self.maxRefsBytes else { return }
+    let texts: [String] = refs.compactMap(\.text)
+    if texts.count == refs.count { member("refs", texts: texts) }
+  }
+}
+
 extension EvictEvent {
+  /// The body of `POST /evict`.
+  package var body: [UInt8] {
+    var writer: JSONWriter = JSONWriter(reserving: 256)
+    writer.object { writer in
+      writer.member("t", "evict")
+      encodeFields(into: &writer)
+    }
+    return writer.bytes
+  }
+
+  /// The same for the cancel of an eviction on request, which is that eviction to a server.
+  package static func body(ofRequest sequence: UInt64, _ entry: EntryName, generation: UInt64, atMilliseconds: Int64)
+    -> [UInt8]
+  {
+    var writer: JSONWriter = JSONWriter()
+    writer.object { writer in
+      writer.member("t", "evict")
+      writer.member("seq", sequence)
+      writer.member("cache", entry.cache)
+      writer.key(entry.key)
+      writer.member("gen", generation)
+      writer.member("why", EvictionReason.deleted.text)
+      writer.member("used", timestamp: atMilliseconds)
+    }
+    return writer.bytes
+  }
+
   fileprivate func encodeFields(into writer: inout JSONWriter) {
     writer.member("seq", sequence)
     writer.member("cache", entry.cache)

@@ -8,7 +8,10 @@ package enum EventMessage: Hashable, Sendable {
   /// Sent only to subscribers that asked for batches.
   case evictBatch([EvictEvent])
   /// With `requestedAtMilliseconds`, the blob is to be deleted all the same: see `DeletionOrder`.
-  case cancel(sequence: UInt64, of: UInt64, EntryName, generation: UInt64, requestedAtMilliseconds: Int64? = nil)
+  /// For `refs`, see `EvictEvent`.
+  case cancel(
+    sequence: UInt64, of: UInt64, EntryName, generation: UInt64, requestedAtMilliseconds: Int64? = nil,
+    refs: [Bytes]? = nil)
   case notice(sequence: UInt64, EngineNotice, NoticeStamp? = nil)
   case heartbeat(head: UInt64, acknowledged: UInt64)
   /// The cursor was older than the journal, which starts at `first`. List the pending evictions, then continue from
@@ -101,6 +104,8 @@ package struct EvictEvent: Hashable, Sendable {
   package var attempt: Int
   /// The cache's own log has reported that the blob is deleted.
   package var isDeletedByCache = false
+  /// The keys that the entry refers to. Only a callback gets them.
+  package var refs: [Bytes]?
 
   package init(
     sequence: UInt64, entry: EntryName, generation: UInt64, reason: EvictionReason, sizeBytes: Int64,

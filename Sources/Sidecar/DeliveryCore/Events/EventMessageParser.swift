@@ -26,6 +26,10 @@ package enum ReceivedMessage: Hashable, Sendable {
     guard bytes.contains(where: { $0 != 0x20 && $0 != 0x0d && $0 != 0x09 }) else { return nil }
     let value: JSONValue
     do { value = try JSONValue(parsing: bytes) } catch { throw OpFailure(.badjson, error.description) }
+    try self.init(value)
+  }
+
+  package init(_ value: JSONValue) throws(OpFailure) {
     let kind = try value.text("t")
     switch kind {
     case "hello":
@@ -107,10 +111,17 @@ extension EvictEvent {
       reason: reason, sizeBytes: try fields.integer("size"), idleMilliseconds: idle * 1_000,
       registeredAtMilliseconds: registered, lastUseMilliseconds: used, attempt: attempt)
     isDeletedByCache = fields["gone"] == .bool(true)
+    refs = fields.refs
   }
 }
 
 extension JSONValue {
+  /// The member `refs` of an event or an entry.
+  package var refs: [Bytes]? {
+    guard case .array(let elements)? = self["refs"] else { return nil }
+    return elements.compactMap { if case .text(let text) = $0 { Bytes(text) } else { nil } }
+  }
+
   fileprivate func text(_ name: String) throws(OpFailure) -> String {
     guard case .text(let value)? = self[name] else { throw OpFailure(.badjson, "\(name): a text is missing") }
     return value

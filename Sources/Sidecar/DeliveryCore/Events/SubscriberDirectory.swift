@@ -50,7 +50,7 @@ package struct SubscriberDirectory: Hashable, Sendable {
 
   /// Whether one of the cache's callbacks has had a listener.
   package func hasCallback(in cache: String) -> Bool {
-    records.keys.lazy.compactMap { CallbackName($0) }.contains { !$0.isForEngine && $0.cache == cache }
+    records.keys.lazy.compactMap { SubscriberRole($0).callback }.contains { !$0.isForEngine && $0.cache == cache }
   }
 
   /// Whether the cache has a configured callback, but none that has had a listener.

@@ -66,6 +66,8 @@ package struct JournalReading: Hashable, Sendable {
   package var recordRevision: Int64
   /// See `EventMessage.cancel`.
   package var requestedAtMilliseconds: Int64?
+  /// See `EvictEvent.refs`.
+  package var refs: [Bytes]?
 
   package init(sequence: UInt64, item: JournalItem, isDue: Bool, recordRevision: Int64 = 0) {
     self.sequence = sequence

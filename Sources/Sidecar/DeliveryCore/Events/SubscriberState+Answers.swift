@@ -9,6 +9,7 @@ extension SubscriberState {
   static let maxAskedWaitMilliseconds: Int64 = 86_400_000
 
   mutating func perform(_ op: SubscriberOp, request: UInt64, at now: Int64, into actions: inout [SubscriberAction]) {
+    noteRecovery(by: op, at: now)
     switch op {
     case .subscribe:
       actions.append(.answer(request: request, .refused(.nosub, "this connection is subscribed already")))

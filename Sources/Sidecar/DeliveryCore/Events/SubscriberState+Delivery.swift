@@ -96,7 +96,7 @@ extension SubscriberState {
           guard tracked.count < inflight, fresh.count < mostNew else { break }
           var event = Tracked(
             item: reading.item, recordRevision: reading.recordRevision,
-            requestedAtMilliseconds: reading.requestedAtMilliseconds)
+            requestedAtMilliseconds: reading.requestedAtMilliseconds, refs: reading.refs)
           if retried.contains(reading.sequence) { event.deliveries = Limits.maxDeliveryTries - 1 }
           tracked.insert(event, at: reading.sequence)
           trackedSequences.insert(reading.sequence)
@@ -188,6 +188,7 @@ extension SubscriberState {
             lastUseMilliseconds: isReported ? 0 &- lastUse : lastUse,
             attempt: event.deliveries))
         events[events.count - 1].isDeletedByCache = isReported
+        events[events.count - 1].refs = event.refs
       case .cancel(let entry, let of, let generation):
         flush()
         actions.append(
@@ -195,7 +196,7 @@ extension SubscriberState {
             connection: attachment.connection,
             .cancel(
               sequence: sequence, of: of, entry, generation: generation,
-              requestedAtMilliseconds: event.requestedAtMilliseconds)))
+              requestedAtMilliseconds: event.requestedAtMilliseconds, refs: event.refs)))
       case .notice(let notice, let stamp):
         flush()
         actions.append(.send(connection: attachment.connection, .notice(sequence: sequence, notice, stamp)))

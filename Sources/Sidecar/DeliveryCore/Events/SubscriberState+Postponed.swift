@@ -1,6 +1,24 @@
+import Primitives
 import SidecarCore
 
 extension SubscriberState {
+  /// A callback's parked events come again after this time, with all their tries.
+  package static let callbackParking: Duration = .seconds(600)
+  /// They come after this time already if a call that had failed has succeeded.
+  private static let parkingAfterRecovery: Duration = .seconds(30)
+
+  var parkingMilliseconds: Int64 {
+    let ofCallback: Int64 = Int64(Self.callbackParking / .milliseconds(1))
+    return isCallback ? ofCallback : Int64(Limits.maxDeliveryTries) * acknowledgeWaitMilliseconds
+  }
+
+  /// Call it before an answer that ends an event.
+  mutating func noteRecovery(by op: SubscriberOp, at now: Int64) {
+    guard let planned = retryAt, op.lastSettled != nil, op.endsOne(of: failing) else { return }
+    let pause: Int64 = Int64(Self.parkingAfterRecovery / .milliseconds(1))
+    retryAt = min(planned, unparkedAt.map { $0 + pause } ?? now)
+  }
+
   /// Keeps half of a callback's room for events that have not failed.
   mutating func parkIfTooManyFail(_ sequence: UInt64, at now: Int64) {
     failing.insert(sequence)
@@ -23,5 +41,12 @@ extension SubscriberState {
       }
     }
     return amount
+  }
+}
+
+extension SubscriberOp {
+  fileprivate func endsOne(of sequences: Set<UInt64>) -> Bool {
+    guard case .acknowledge(.only(let list), _) = self else { return sequences.contains(where: settles) }
+    return list.contains(where: sequences.contains)
   }
 }

@@ -47,11 +47,16 @@ extension SubscriberState {
   mutating func planRetry(of sequence: UInt64, after response: Response, at now: Int64) {
     unanswered?.sequences.insert(sequence)
     if response == .refused { refused.insert(sequence) }
-    retryAt = retryAt ?? now + Int64(Limits.maxDeliveryTries) * acknowledgeWaitMilliseconds
+    retryAt = retryAt ?? now + parkingMilliseconds
   }
 
   mutating func retryIfDue(at now: Int64) {
     guard let moment = retryAt, now >= moment else { return }
+    // Its failing events have a share of its room, so they keep no others from it.
+    if isCallback {
+      unparkedAt = now
+      return unparkAll()
+    }
     let isCaughtUp = cursor.firstMissing(from: readPosition) > bounds.head
     guard ready.isEmpty, isCaughtUp || hasStoppedReading else { return }
     retryAt = nil

@@ -52,6 +52,8 @@ package struct SubscriberState: Sendable {
     var recordRevision: Int64
     /// See `EventMessage.cancel`.
     var requestedAtMilliseconds: Int64?
+    /// See `EvictEvent.refs`.
+    var refs: [Bytes]?
     var deliveries = 0
     var phase = Phase.ready
     var response = Response.awaited
@@ -121,6 +123,8 @@ package struct SubscriberState: Sendable {
   var refused = SequenceSet()
   /// When they get one more try.
   var retryAt: Int64?
+  /// When a callback's parked events have last come again.
+  var unparkedAt: Int64?
   /// Events that were called back for one more try.
   var retried = SequenceSet()
   /// The subscriber has sent a `CallbackReport`. Its failing events must leave room for the others, however many they are.
@@ -356,6 +360,13 @@ package struct SubscriberState: Sendable {
       }
     }
     readPosition = max(readPosition, first)
+  }
+
+  /// The deletion that a tracked eviction orders.
+  package func order(of sequence: UInt64) -> DeletionOrder? {
+    guard let place = tracked.place(of: sequence) else { return nil }
+    guard case .evict(let entry, let generation, _, _, _, _, _) = tracked[place].item else { return nil }
+    return DeletionOrder(evicting: entry, generation: generation, as: sequence)
   }
 
   func isTracked(_ sequence: UInt64) -> Bool { tracked.place(of: sequence) != nil }

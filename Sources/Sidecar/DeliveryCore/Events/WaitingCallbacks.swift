@@ -25,6 +25,6 @@ package struct WaitingCallbacks: Sendable {
 
   /// By name.
   package func reports(of cache: String, at now: Int64) -> [String: CallbackReport] {
-    reports.filter { CallbackName($0.key)?.cache == cache && contains($0.key, at: now) }.mapValues(\.report)
+    reports.filter { SubscriberRole($0.key).callback?.cache == cache && contains($0.key, at: now) }.mapValues(\.report)
   }
 }

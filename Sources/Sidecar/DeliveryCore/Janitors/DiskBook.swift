@@ -59,6 +59,8 @@ package struct DiskBook: Sendable {
     var cache: CacheFacts
     /// Empty for a janitor.
     var history: DiskHistory
+    /// See `DiskVerdict.company`.
+    package var company: [String] = []
 
     /// A server that polls has no connection whose end would remove its report.
     package func isOfSilentServer(at now: Int64) -> Bool {
@@ -125,8 +127,9 @@ package struct DiskBook: Sendable {
   /// The janitors and servers of one cache, by subscriber.
   package func measurements(of cache: String) -> [(subscriber: String, measurement: Measurement)] {
     var found = measurements.filter { $0.key.cache == cache }
-    for source in servers.stalled where found[source]?.cache.isShort == true {
+    for (source, company) in servers.stalled where found[source]?.cache.isShort == true {
       found[source]?.report.disk?.isStalled = true
+      found[source]?.company = company
     }
     return found.sorted { $0.key.subscriber < $1.key.subscriber }.map { ($0.key.subscriber, $0.value) }
   }
@@ -274,10 +277,12 @@ extension DiskShortage {
 extension JanitorReport.Disk {
   /// Whether less than half of a minimum is free. The trash counts as free.
   package func isBelowHardMark(under policy: CachePolicy) -> Bool {
-    DiskResource.allCases.contains { resource in
-      guard let room = room(for: resource), let floor = resource.floor(of: policy) else { return false }
-      return room.available < floor.hardMark(ofDisk: room.total)
-    }
+    DiskResource.allCases.contains { missing($0, under: policy).ofHardMark > 0 }
+  }
+
+  func missing(_ resource: DiskResource, under policy: CachePolicy) -> DiskBook.Missing {
+    guard let room = room(for: resource) else { return DiskBook.Missing() }
+    return DiskBook.missing(for: resource.floor(of: policy), available: room.available, total: room.total)
   }
 
   /// How many bytes are free beyond the minimum; nil if the policy has none.

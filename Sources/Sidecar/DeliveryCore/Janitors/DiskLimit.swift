@@ -33,6 +33,7 @@ struct DiskLimit: Sendable {
     var postponed: Double
     var unanswered: Double
     var minimum: Double
+    var hardMark: Double
     /// The minimum with its margin.
     var target: Double
     /// The server has answered all evictions up to this sequence number.
@@ -47,8 +48,8 @@ struct DiskLimit: Sendable {
     var fits: Double { size.counted + free + postponed + unanswered - target }
     /// The entries are more than the disk holds, so not all of their blobs can be there.
     fileprivate var showsLostBlobs: Bool { size.whole > used + size.meanEntry }
-    fileprivate var hardMark: Double { minimum / 2 }
-    fileprivate var isBelowHardMark: Bool { free + postponed < hardMark }
+    /// Postponed evictions are space to come, so they need no further ones.
+    fileprivate var staysBelowHardMark: Bool { free + postponed < hardMark }
   }
 
   /// What has to be evicted now.
@@ -230,7 +231,7 @@ struct DiskLimit: Sendable {
     let doubled = min(max(2 * trial.round.amount, first), size.whole * Self.largestShare)
     if verdict == .helped { return Step(amount: min(doubled, lack), after: verdict) }
     // A failed upload is worse than a rebuild.
-    let isUrgent = reading.isBelowHardMark && !reading.hasCompany
+    let isUrgent = reading.staysBelowHardMark && !reading.hasCompany
     if verdict == .lost || isUrgent { return Step(amount: doubled, after: verdict) }
     let amount = min(doubled, size.whole * Self.firstShare)
     return isAffordable(amount, of: size) ? Step(amount: amount, after: verdict, isInBudget: true) : nil

@@ -4,9 +4,6 @@ import SidecarCore
 /// Chooses the names under which the janitors of one process subscribe. The first machine with a root for a cache has
 /// `janitor-CACHE`, and each further one `janitor-CACHE@MACHINE`.
 package struct JanitorNaming: Sendable {
-  /// A dry run adds this to the name.
-  private static let longestSuffix: String = "-dry-run"
-
   package let holder: JanitorHolder
   private let machine: String
   /// Nil on etcd, where nothing shows that a sidecar has gone for good.
@@ -29,9 +26,8 @@ package struct JanitorNaming: Sendable {
 
   /// The name that this process has already. `holders` are those of all janitors, by name.
   package func heldName(in cache: String, holders: [String: JanitorHolder]) -> String? {
-    let plain: String = CacheRoots.janitor(of: cache)
-    let prefix: String = CacheRoots.prefixOfAttachedJanitors(of: cache)
-    return holders.filter { $0.value == holder }.keys.filter { $0 == plain || $0.hasPrefix(prefix) }.min()
+    let ofCache: SubscriberRole.Kind = .janitor(stem: CacheRoots.janitor(of: cache))
+    return holders.filter { $0.value == holder && SubscriberRole($0.key).kind == ofCache }.keys.min()
   }
 
   /// The name to take. A member that was replaced or restored goes on under the name that evictions wait for.
@@ -39,7 +35,7 @@ package struct JanitorNaming: Sendable {
     let plain: String = CacheRoots.janitor(of: cache)
     let prefix: String = CacheRoots.prefixOfAttachedJanitors(of: cache)
     let own: String = prefix + machine
-    let isOwnUsable: Bool = Subscription.isValidName(own + Self.longestSuffix) && isFree(holders[own])
+    let isOwnUsable: Bool = Subscription.isValidName(own + SubscriberRole.dryRunSuffix) && isFree(holders[own])
     if isOwnUsable, subscribers.contains(own) { return own }
     if isFree(holders[plain]) { return plain }
     return isOwnUsable ? own : prefix + String(CRC32C.checksum(holder.value.array), radix: 16)

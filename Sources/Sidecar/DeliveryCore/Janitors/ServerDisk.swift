@@ -1,5 +1,6 @@
 import Primitives
 import SidecarCore
+import SpaceRule
 
 /// One resource of a disk that a user's own server reports, in the terms of its `DiskLimit`.
 struct ServerDisk: Sendable {
@@ -66,6 +67,7 @@ struct ServerDisk: Sendable {
   private func amount(ofRoom room: Int64) -> Double { Double(room) / unit / Double(shareCount) }
   private func minimum(of cache: String) -> Int64 { floors[cache]?.bytes(ofDisk: room.total) ?? 0 }
   private var minimum: Int64 { caches.map(minimum(of:)).max() ?? 0 }
+  private var hardMark: Int64 { caches.compactMap { floors[$0]?.hardMark(ofDisk: room.total) }.max() ?? 0 }
   private func target(for minimum: Int64) -> Double {
     amount(ofRoom: DiskBook.target(for: minimum, ofDisk: room.total))
   }
@@ -80,7 +82,7 @@ struct ServerDisk: Sendable {
     return DiskLimit.Reading(
       atMilliseconds: latest.toldAtMilliseconds, size: size, free: amount(ofRoom: room.available),
       used: amount(ofRoom: room.total &- room.free), postponed: amount(of: postponed),
-      unanswered: amount(of: unanswered), minimum: amount(ofRoom: minimum),
+      unanswered: amount(of: unanswered), minimum: amount(ofRoom: minimum), hardMark: amount(ofRoom: hardMark),
       target: target(for: minimum), workedThrough: workedThrough,
       deletedBytes: counts.count == measurements.count ? counts.reduce(0) { $0 + Double($1) } : nil,
       dueBytes: Double(due.bytes), due: amount(of: due),

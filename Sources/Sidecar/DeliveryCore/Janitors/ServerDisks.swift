@@ -15,6 +15,7 @@ struct ServerDisks: Sendable {
     /// The disk as the rule has last seen it.
     var disk: ServerDisk
     var demand: DiskLimit.Demand?
+    var company: Set<String> = []
   }
 
   /// What has been evicted from one cache for any of these disks.
@@ -32,9 +33,11 @@ struct ServerDisks: Sendable {
   private var limits: [Key: Limit] = [:]
   private var evictions: [String: Evictions] = [:]
 
-  var stalled: [DiskBook.Source] {
+  var stalled: [(source: DiskBook.Source, company: [String])] {
     limits.values.filter(\.rule.isStalled).flatMap { limit in
-      limit.disk.reports.map { DiskBook.Source(subscriber: $0.subscriber, cache: $0.measurement.report.cache) }
+      limit.disk.reports.map {
+        (DiskBook.Source(subscriber: $0.subscriber, cache: $0.measurement.report.cache), limit.company.sorted())
+      }
     }
   }
 
@@ -89,17 +92,27 @@ struct ServerDisks: Sendable {
     if countsOtherwise { limit.rule.restart() }
     limit.disk = disk
     let isNews = limit.rule.reading?.atMilliseconds != disk.latest.toldAtMilliseconds
-    if isNews { limit.rule.take(reading(of: disk, among: all, sizes)) }
+    if isNews {
+      limit.company = Self.company(of: disk, among: all, sizes)
+      limit.rule.take(reading(of: disk, among: all, hasCompany: !limit.company.isEmpty))
+    }
     limit.demand = limit.rule.demand(of: disk.size)
     return limit.demand.flatMap { $0.amount > 0 ? $0 : nil }
   }
 
-  private mutating func reading(of disk: ServerDisk, among all: Measurements, _ sizes: [String: DiskBook.CacheSize])
-    -> DiskLimit.Reading
+  private static func company(of disk: ServerDisk, among all: Measurements, _ sizes: [String: DiskBook.CacheSize])
+    -> Set<String>
   {
+    disk.caches.reduce(into: []) { company, cache in
+      // No blob that is deleted for this disk is wasted on a server that is short too.
+      let short: [String] = all.filter { $0.key.cache == cache && $0.value.cache.isShort }.keys.map(\.subscriber)
+      company.formUnion(sizes[cache]?.subscribers.subtracting(disk.subscribers.union(short)) ?? [])
+    }
+  }
+
+  private mutating func reading(of disk: ServerDisk, among all: Measurements, hasCompany: Bool) -> DiskLimit.Reading {
     var evicted = EntryAmount()
     var unanswered = EntryAmount()
-    var hasCompany = false
     for cache in disk.caches {
       let servers = all.filter { $0.key.cache == cache }
       let answeredByAll = servers.values.map(\.workedThrough).min() ?? 0
@@ -108,9 +121,6 @@ struct ServerDisks: Sendable {
       for round in evictions[cache]?.rounds ?? [] where round.through > disk.workedThrough {
         unanswered += round.amount
       }
-      // No blob that is deleted for this disk is wasted on a server that is short too.
-      let short = servers.filter(\.value.cache.isShort).keys.map(\.subscriber)
-      if sizes[cache]?.subscribers.isSubset(of: disk.subscribers.union(short)) == false { hasCompany = true }
     }
     return disk.reading(evicted: evicted, unanswered: unanswered, hasCompany: hasCompany)
   }

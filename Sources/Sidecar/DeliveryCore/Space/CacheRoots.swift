@@ -18,20 +18,15 @@ package struct CacheRoots: Sendable {
       case none
     }
 
-    package let name: String
+    package let role: SubscriberRole
     package let server: Server
     /// Nil until it has reported to this sidecar, or has had the time for that.
     package var duty: SpaceDuty?
     package var hasReported = false
 
     package init(_ name: String, server: Server) {
-      self.name = name
+      role = SubscriberRole(name)
       self.server = server
-    }
-
-    /// The command of `--exec` gets the events, but has no disk.
-    fileprivate var hasNameOfJanitor: Bool {
-      name.hasPrefix(CacheRoots.prefixOfJanitors) && !name.prefix { $0 != "@" }.hasSuffix("-exec")
     }
   }
 
@@ -42,21 +37,19 @@ package struct CacheRoots: Sendable {
   private let hasOtherSubscribers: Bool
   private let hasSubscriberElsewhere: Bool
 
-  package static let prefixOfJanitors = "janitor"
-
   /// The subscriber that cleans the cache's root, unless the user names another.
-  package static func janitor(of cache: String) -> String { "\(prefixOfJanitors)-\(cache)" }
+  package static func janitor(of cache: String) -> String { "\(SubscriberRole.janitorPrefix)-\(cache)" }
 
   /// The janitors of attached roots have the sidecar's name after this.
   package static func prefixOfAttachedJanitors(of cache: String) -> String { "\(janitor(of: cache))@" }
 
   /// `mayGainRoots`: another machine may register its blobs before its janitor has subscribed.
   package init(_ policy: CachePolicy, subscribers all: [Subscriber], mayGainRoots: Bool) {
-    let subscribers = all.filter { !$0.name.hasSuffix("-dry-run") }
+    let subscribers = all.filter { !$0.role.isDryRun }
     // A janitor needs a name of the user's choice when there is a second one.
-    let hasChosenNames = subscribers.contains { $0.hasReported && !$0.hasNameOfJanitor }
+    let hasChosenNames = subscribers.contains { $0.hasReported && !$0.role.hasRoot }
     self.policy = policy
-    roots = subscribers.filter { $0.hasNameOfJanitor || hasChosenNames }
+    roots = subscribers.filter { $0.role.hasRoot || hasChosenNames }
     hasOtherSubscribers = roots.count < subscribers.count
     hasSubscriberElsewhere = subscribers.contains { $0.server == .other }
     isShared = policy.leavesSpaceToRoots && (roots.count > 1 || mayGainRoots)
@@ -77,7 +70,7 @@ package struct CacheRoots: Sendable {
       return roots.contains { root in root.server == .this && root.duty == .sidecar }
     }
     guard first.server == .this || first.server == .none && isEvictor else { return false }
-    let isAttached = first.name.hasPrefix(Self.prefixOfAttachedJanitors(of: policy.name))
+    let isAttached = first.role.machine(withRootOf: policy.name) != nil
     // A janitor may delete before its first report has arrived. Two that choose victims would free twice as much.
     let mayKeepItself = first.server == .this || isAttached && policy.scope != .node
     let keepsItself = first.duty.map { $0 == .janitor } ?? mayKeepItself

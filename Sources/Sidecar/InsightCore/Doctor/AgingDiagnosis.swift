@@ -126,12 +126,13 @@ struct AgingDiagnosis {
   /// What the caches can give that seem to be short of space on the same disk.
   private func evictableBytes(ofOtherCachesOn disk: JanitorReport.Disk) -> Int64 {
     let neighbours = checkup.caches.filter { other in
-      guard other.name != cache.name, let floor = other.freeSpace.flatMap({ FreeSpaceFloor(text: $0) }) else {
-        return false
+      guard other.name != cache.name, other.freeSpace != nil else { return false }
+      return other.subscribers.contains {
+        $0.janitor?.disk?.totalBytes == disk.totalBytes && $0.diskVerdict?.isShort != false
       }
-      let disks = other.subscribers.compactMap { $0.janitor?.disk }
-      return disks.contains { $0.totalBytes == disk.totalBytes && $0.freeBytes < floor.bytes(ofDisk: $0.totalBytes) }
     }
+    // The other files may be the blobs of a neighbour.
+    guard neighbours.allSatisfy(\.isCounted) else { return disk.totalBytes }
     return neighbours.reduce(0) { $0 &+ $1.liveBytes &- ($1.survey?.pinned.bytes ?? 0) }
   }
 
@@ -152,7 +153,8 @@ struct AgingDiagnosis {
         remedy: "\(JanitorDiagnosis.diskReport(of: cache)), or limit the cache by size=high=… instead")
     }
     // Such a janitor names what holds the space itself.
-    guard cache.hasSizes, let survey = cache.survey, !cache.folders.contains(where: \.accountsForSpace) else {
+    guard cache.isCounted, cache.hasSizes, let survey = cache.survey, !cache.folders.contains(where: \.accountsForSpace)
+    else {
       return nil
     }
     let evictable = cache.liveBytes &- survey.pinned.bytes

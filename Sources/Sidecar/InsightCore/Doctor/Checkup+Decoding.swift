@@ -152,6 +152,11 @@ extension Checkup.Subscriber {
     parked = Int(value.whole("parked"))
     if value["caught_up"] == .bool(true) { backlog = .caughtUp }
     if let waited = value.milliseconds("owed_for") { backlog = .oldest(waitedMilliseconds: waited) }
+    diskVerdict = value["disk_verdict"].map { fields in
+      DiskVerdict(
+        isShort: fields["short"] == .bool(true), isBelowHardMark: fields["below_hard_mark"] == .bool(true),
+        company: fields.texts("company"))
+    }
     guard let report = value["janitor"] else { return }
     do throws(OpFailure) { janitor = try JanitorReport(fields: report) } catch {
       throw Checkup.Problem(description: "the report of the janitor \(name) cannot be read: \(error.message)")

@@ -186,6 +186,13 @@ extension Checkup.Subscriber {
         writer.member("complete", events.isWhole)
       }
     }
+    if let diskVerdict {
+      writer.object("disk_verdict") { writer in
+        writer.member("short", diskVerdict.isShort)
+        writer.member("below_hard_mark", diskVerdict.isBelowHardMark)
+        writer.member("company", texts: diskVerdict.company)
+      }
+    }
     if let janitor { writer.object("janitor") { janitor.encode(into: &$0) } }
   }
 }

@@ -13,7 +13,7 @@ extension Checkup.Cache {
   }
 
   /// Whether one of the cache's callbacks has had a listener.
-  var hasSubscribedCallback: Bool { subscribers.contains { CallbackName($0.name) != nil } }
+  var hasSubscribedCallback: Bool { subscribers.contains { SubscriberRole($0.name).callback != nil } }
 
   /// Whether the oldest pending eviction waits for no subscriber, and so for a callback that has yet to subscribe.
   var hasEvictionForFirstCallback: Bool {

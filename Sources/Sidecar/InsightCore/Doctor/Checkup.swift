@@ -66,6 +66,8 @@ package struct Checkup: Hashable, Sendable {
     /// Only for a callback of a CI engine, and only if the store has answered.
     package var events: EventBacklog?
     package var janitor: JanitorReport?
+    /// Nil if it is not known.
+    package var diskVerdict: DiskVerdict?
     /// The time since that report.
     package var toldMilliseconds: Int64?
 

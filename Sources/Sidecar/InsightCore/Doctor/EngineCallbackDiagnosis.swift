@@ -17,7 +17,7 @@ struct EngineCallbackDiagnosis {
     return (subscriber.isConnected ? connected : absent).about(subscriber.name)
   }
 
-  private var name: CallbackName? { CallbackName(subscriber.name) }
+  private var name: CallbackName? { SubscriberRole(subscriber.name).callback }
   private var events: EventBacklog { subscriber.events ?? EventBacklog() }
   private var hasEvents: Bool { events.cancels + events.others > 0 || !events.isWhole }
   private var waitedMilliseconds: Int64? { events.oldestMilliseconds.map { max(0, checkup.wallMilliseconds - $0) } }
@@ -76,7 +76,7 @@ extension Checkup.Subscriber {
     guard isConnected, let age = callbackAgeMilliseconds, age > Self.silentMilliseconds else { return nil }
     return (
       "the sidecar of \(name) has been silent for \(Figures.duration(seconds: Double(age) / 1_000))",
-      "check whether the sidecar \(CallbackName(name)?.machine ?? name) hangs or is cut off, and restart it"
+      "check whether the sidecar \(SubscriberRole(name).callback?.machine ?? name) hangs or is cut off, and restart it"
     )
   }
 }

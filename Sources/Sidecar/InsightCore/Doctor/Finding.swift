@@ -180,7 +180,7 @@ package struct Diagnosis: Hashable, Sendable {
 
   private static func sharedName(_ name: String, at machines: String) -> Finding {
     let change =
-      name.hasPrefix(CacheRoots.prefixOfJanitors)
+      SubscriberRole(name).isJanitor
       ? "give each janitor another --name; a sidecar with a `root` needs a --name and a data directory of its own"
       : "give each of them a name of its own"
     return Finding(

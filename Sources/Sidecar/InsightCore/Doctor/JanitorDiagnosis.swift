@@ -130,8 +130,7 @@ struct JanitorDiagnosis {
   }
 
   private func sidecar(ofJanitor subscriber: Checkup.Subscriber) -> String? {
-    let prefix = CacheRoots.prefixOfAttachedJanitors(of: cache.name)
-    return subscriber.name.hasPrefix(prefix) ? String(subscriber.name.dropFirst(prefix.count)) : nil
+    SubscriberRole(subscriber.name).machine(withRootOf: cache.name)
   }
 
   private var versions: [Finding] {
@@ -256,7 +255,7 @@ struct JanitorDiagnosis {
       if subscriber.sidecar != nil, !isSlow(subscriber) { return Finding(.well, cache.name, .janitor, text) }
       return Finding(.note, cache.name, .janitor, text, remedy: "run `leasehold doctor` on that sidecar's machine")
     }
-    let host = sidecar(ofJanitor: subscriber) ?? CallbackName(subscriber.name)?.machine
+    let host = sidecar(ofJanitor: subscriber) ?? SubscriberRole(subscriber.name).callback?.machine
     let start = host.map { "start the sidecar \($0) again" } ?? "start it again (a janitor: \(command))"
     let removal =
       subscriber.isRequired ? "from the cache's setting `subscribers`" : "with `leasehold forget \(subscriber.name)`"
@@ -280,22 +279,14 @@ struct JanitorDiagnosis {
 
   /// A janitor also has work between evictions, and minimum free space is kept only while some subscriber reports a disk.
   private func isNeededForDisk(_ subscriber: Checkup.Subscriber) -> Bool {
-    let isJanitor = subscriber.name.hasPrefix(CacheRoots.prefixOfJanitors) || subscriber.janitor?.isOfServer == false
+    let isJanitor = SubscriberRole(subscriber.name).isJanitor || subscriber.janitor?.isOfServer == false
     let isMeasured = cache.subscribers.contains { $0.isConnected && $0.janitor?.disk != nil }
     return isJanitor || (cache.freeSpace != nil && !isMeasured)
   }
 
-  /// See `DiskLimit.Reading.hasCompany`.
-  private func isCompany(_ subscriber: Checkup.Subscriber) -> Bool {
-    guard subscriber.isConnected, subscriber.callback?.calls?.isAbsence != true else { return false }
-    guard let report = subscriber.janitor, let disk = report.disk, !report.isOfWrongDisk else { return true }
-    let floor = cache.freeSpace.flatMap { FreeSpaceFloor(text: $0) }
-    return disk.freeBytes >= floor?.bytes(ofDisk: disk.totalBytes) ?? 0
-  }
-
   private func futileEvictions(_ disk: String, of server: Checkup.Subscriber) -> Finding {
-    let others = cache.subscribers.filter { $0.name != server.name && isCompany($0) }
-    let names = others.map(\.name).joined(separator: ", ")
+    let others: [String] = server.diskVerdict?.company ?? []
+    let names = others.joined(separator: ", ")
     let company =
       others.isEmpty
       ? ""
@@ -344,12 +335,13 @@ struct JanitorDiagnosis {
       if janitor.isOfWrongDisk { return wrongDisk(janitor.root, totalBytes: disk.totalBytes, of: subscriber) }
       if disk.isStalled, janitor.isOfServer { return futileEvictions(text, of: subscriber) }
       let floor = cache.freeSpace.flatMap { FreeSpaceFloor(text: $0) }
-      if disk.isStalled, free < floor?.bytes(ofDisk: disk.totalBytes) ?? 0 {
+      let isShort: Bool = subscriber.diskVerdict?.isShort == true
+      if disk.isStalled, isShort {
         return Finding(
           .fault(.fullCacheDisk), cache.name, .disk, "\(text); the last deletions have freed next to nothing",
           remedy: "snapshots, hard links, reflinks or open files hold the blocks: remove them. Old entries still go")
       }
-      let isBelowHardMark = free < floor?.hardMark(ofDisk: disk.totalBytes) ?? 0
+      let isBelowHardMark = subscriber.diskVerdict?.isBelowHardMark == true
       let hasLateEvictions = cache.waitedMilliseconds(for: subscriber) > Self.urgentMilliseconds
       if janitor.isOfServer, isBelowHardMark, hasLateEvictions {
         return Finding(
@@ -364,7 +356,7 @@ struct JanitorDiagnosis {
             "evictions are under way; if this comes again, raise size=free=\(floor.shortText), or let uploads wait for room"
         )
       }
-      if let floor, free < floor.bytes(ofDisk: disk.totalBytes) {
+      if let floor, isShort {
         text += ", less than size=free=\(floor.shortText)"
         return Finding(
           .note, cache.name, .disk, text,

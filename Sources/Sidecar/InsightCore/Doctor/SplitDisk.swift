@@ -25,8 +25,9 @@ package struct SplitDisk {
   }
 
   private static func keeper(of cache: Checkup.Cache) -> Keeper? {
-    let prefixOfAttached = CacheRoots.prefixOfAttachedJanitors(of: cache.name)
-    let local = cache.subscribers.filter { $0.isConnected && !$0.isElsewhere && !$0.name.hasPrefix(prefixOfAttached) }
+    let local = cache.subscribers.filter {
+      $0.isConnected && !$0.isElsewhere && SubscriberRole($0.name).machine(withRootOf: cache.name) == nil
+    }
     guard let minimum = cache.freeSpace, let janitor = local.compactMap(\.janitor).first, let disk = janitor.disk else {
       return nil
     }

@@ -98,6 +98,12 @@ package struct EntryRegistration: Hashable, Sendable {
     self.labels = labels
   }
 
+  /// An idle time above 0 marks the lease as that of an adopted entry, so that its first hit is stored.
+  package mutating func set(writtenMilliseconds: Int64) {
+    self.writtenMilliseconds = writtenMilliseconds
+    idleMilliseconds = max(1, idleMilliseconds ?? 0)
+  }
+
   /// One upload with the effect of this one and a later one.
   package func followed(by later: EntryRegistration) -> EntryRegistration {
     EntryRegistration(

@@ -81,6 +81,38 @@ package struct AttachedAPI: Sendable {
     }
   }
 
+  /// The same with a time limit.
+  package func answer(to request: HTTPRequest, within patience: TimeAmount) async -> HTTPResponse {
+    await withCheckedContinuation { continuation in
+      link.eventLoop.execute {
+        var timer: Scheduled<Void>?
+        var isAnswered: Bool = false
+        let relay: RequestRelay = RequestRelay.send(request, by: link.value) { response in
+          isAnswered = true
+          timer.take()?.cancel()
+          continuation.resume(returning: response)
+        }
+        guard !isAnswered else { return }
+        timer = link.eventLoop.assumeIsolated().scheduleTask(in: patience) {
+          relay.giveUp("the member does not answer")
+        }
+      }
+    }
+  }
+
+  /// Subscribes at the member, for a callback in this process. Each element has whole lines.
+  package func lines(after subscription: [UInt8]) -> AsyncStream<[UInt8]> {
+    AsyncStream { parts in
+      link.eventLoop.execute {
+        let subscriber: RelayedSubscriber = RelayedSubscriber(link.value, StreamTransport(parts)) {}
+        let bound: NIOLoopBound<RelayedSubscriber> = NIOLoopBound(subscriber, eventLoop: link.eventLoop)
+        parts.onTermination = { _ in bound.eventLoop.execute { bound.value.closed() } }
+        // A stream that has ended before does not call `onTermination`.
+        if case .terminated = parts.yield([]) { subscriber.closed() } else { subscriber.take(subscription) }
+      }
+    }
+  }
+
   private func relay(_ request: HTTPRequest, _ responder: any HTTPResponder) {
     let mayWait = request.method == "GET" && request.parameter("wait") != nil
     guard !mayWait else { return waitingCalls.relay(request, responder, by: link.value) }
@@ -205,4 +237,15 @@ package struct AttachedAPI: Sendable {
       eventLoop.execute { bound.value.respond(response) }
     }
   }
+}
+
+/// The subscription's `inflight` limits what waits in the stream.
+private final class StreamTransport: EventTransport {
+  let pendingBytes: Int = 0
+  private let parts: AsyncStream<[UInt8]>.Continuation
+
+  init(_ parts: AsyncStream<[UInt8]>.Continuation) { self.parts = parts }
+
+  func write(_ bytes: ByteBuffer) { parts.yield(Array(buffer: bytes)) }
+  func close() { parts.finish() }
 }

@@ -33,9 +33,9 @@ final class RequestRelay: GRPCCallReceiver {
   }
 
   /// Tells the member that the client has gone, unless the request is answered.
-  func giveUp() {
+  func giveUp(_ reason: String = "the client has closed its side of the connection before the answer") {
     call?.cancel()
-    respond(.unavailable("the client has closed its side of the connection before the answer"))
+    respond(.unavailable(reason))
   }
 
   private func respond(_ response: HTTPResponse) {

@@ -22,7 +22,7 @@ struct CallbackMetrics {
     }
     var seen: Set<String> = []
     for subscriber in all where seen.insert(subscriber.name).inserted {
-      guard let name = CallbackName(subscriber.name) else { continue }
+      guard let name = SubscriberRole(subscriber.name).callback else { continue }
       callbacks.append(
         Callback(
           labels: [("cache", name.cache ?? ""), ("machine", name.machine), ("subscriber", subscriber.name)],

@@ -137,7 +137,9 @@ package struct CheckupAPI: Sendable {
 
   private func listeners(among subscribers: [SubscriberStatistics]) -> Checkup.Listeners {
     let records = sidecar.hub.directory.records
-    let all = subscribers.filter { records[$0.name]?.scope == .noCache && CallbackName($0.name)?.isForEngine != true }
+    let all = subscribers.filter {
+      records[$0.name]?.scope == .noCache && SubscriberRole($0.name).callback?.isForEngine != true
+    }
     let farBehind = all.filter { $0.lag > Checkup.Listeners.farBehindEvents }
     var listeners = Checkup.Listeners()
     listeners.count = Int64(all.count)
@@ -151,7 +153,7 @@ package struct CheckupAPI: Sendable {
   private func engineCallbacks(among statistics: [SubscriberStatistics], counts: Bool) async -> [Checkup.Subscriber] {
     let deadline = ContinuousClock.now + storePatience
     var callbacks: [Checkup.Subscriber] = []
-    for known in statistics where CallbackName(known.name)?.isForEngine == true {
+    for known in statistics where SubscriberRole(known.name).callback?.isForEngine == true {
       var one = subscriber(known.name, known, hasOtherSidecars: true)
       if counts {
         let patience = max(deadline - .now, Self.leastPatience)
@@ -266,6 +268,9 @@ package struct CheckupAPI: Sendable {
       var last = reports.first { $0.subscriber == name }?.measurement
       if last?.report.isOfServer == true, !subscriber.isConnected { last = nil }
       subscriber.janitor = last?.report
+      subscriber.diskVerdict = last?.report.disk.map {
+        DiskVerdict($0, under: cache.policy, company: last?.company ?? [])
+      }
       subscriber.toldMilliseconds = last.map { sidecar.context.clock.monotonicMilliseconds() - $0.toldAtMilliseconds }
       return subscriber
     }
@@ -289,7 +294,7 @@ package struct CheckupAPI: Sendable {
         let now = aging.now.wallMilliseconds
         return (survey, aging.missingMilliseconds(from: now - (survey.longestIdleMilliseconds ?? 0), until: now))
       }
-      if case let (survey, missing)?? = found {
+      if case (let survey, let missing)?? = found {
         (caches[index].survey, caches[index].missingMilliseconds) = (survey, missing)
       }
     }
@@ -321,7 +326,7 @@ package struct CheckupAPI: Sendable {
 
   private static func isLostCallback(_ subscriber: Checkup.Subscriber) -> Bool {
     let isAway = !subscriber.isConnected && subscriber.sidecar == nil
-    return CallbackName(subscriber.name) != nil && (isAway || subscriber.silence != nil)
+    return SubscriberRole(subscriber.name).callback != nil && (isAway || subscriber.silence != nil)
   }
 
   /// `first` is the cache's oldest pending eviction.

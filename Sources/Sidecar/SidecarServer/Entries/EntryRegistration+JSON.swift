@@ -42,8 +42,7 @@ extension EntryRegistration {
           field: member.name, detail: "\(member.name): unknown field; known are size, ttl, refs, labels, idle, written")
       }
     }
-    // An idle time above 0 marks the lease as that of an adopted entry, so that its first hit is stored.
-    if writtenMilliseconds != nil { idleMilliseconds = max(1, idleMilliseconds ?? 0) }
+    if let writtenMilliseconds { set(writtenMilliseconds: writtenMilliseconds) }
     let bytes =
       (refs ?? []).reduce(0) { $0 + $1.count + 3 }
       + (labels ?? [:]).reduce(0) { $0 + $1.key.utf8.count + $1.value.utf8.count + 6 }

@@ -49,7 +49,8 @@ struct HitsAPI: Sendable {
     do { batch = try KeyBatch(.hits, in: request, for: cache) } catch { return responder.respond(error.response) }
     if batch.hasDots, sidecar.hasPathsAsKeys(cache) { batch.removeDots() }
     if let share = batch.share {
-      return SharesAPI(sidecar: sidecar, links: links).batch(batch, of: cache, share, request, responder, Self.answer)
+      let shares: SharesAPI = SharesAPI(sidecar: sidecar, links: links)
+      return responder.answer { [batch] in await shares.response(to: batch, of: cache, share, request, Self.answer) }
     }
     guard batch.dottedKeys.isEmpty else {
       return responder.answerFromStore { [batch] () async throws(SidecarStoreError) in

@@ -7,25 +7,31 @@ import Wire
 
 /// Serves `POST /v1/caches/{cache}/entries`: many registrations in one request, to adopt a cache or to upload in bulk.
 /// Each line is a JSON object, `{"key":…,"size":…,"idle":…}`, with the fields of `PUT …/entries/{key}`.
-struct RegistrationsAPI: Sendable {
+package struct RegistrationsAPI: Sendable {
   static let listParameter: String = "list"
 
   let sidecar: Sidecar
   let links: ShareLinks
 
+  package init(sidecar: Sidecar, links: ShareLinks) {
+    self.sidecar = sidecar
+    self.links = links
+  }
+
   func register(_ cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder) {
     if let stage = request.parameter(Self.listParameter) { return take(stage, of: cache, request, responder) }
+    responder.answer { await response(to: request, in: cache) }
+  }
+
+  package func response(to request: HTTPRequest, in cache: SidecarCache) async -> HTTPResponse {
     var batch: KeyBatch
-    do { batch = try KeyBatch(.registrations, in: request, for: cache) } catch {
-      return responder.respond(error.response)
-    }
+    do { batch = try KeyBatch(.registrations, in: request, for: cache) } catch { return error.response }
     if batch.hasDots, sidecar.hasPathsAsKeys(cache) { batch.removeDots() }
     if let share = batch.share {
-      return SharesAPI(sidecar: sidecar, links: links).batch(batch, of: cache, share, request, responder, Self.answer)
+      return await SharesAPI(sidecar: sidecar, links: links).response(to: batch, of: cache, share, request, Self.answer)
     }
-    responder.answer { [sidecar, batch] in
-      batch.namingRefusedLines(in: Self.response(to: await sidecar.perform(batch.requests, in: cache, hook: .batch)))
-    }
+    return batch.namingRefusedLines(
+      in: Self.response(to: await sidecar.perform(batch.requests, in: cache, hook: .batch)))
   }
 
   /// Takes the beginning or the end of a server's list of blobs. See `RestoreMark`.

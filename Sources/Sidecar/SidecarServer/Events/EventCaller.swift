@@ -11,13 +11,13 @@ struct EventCaller: Sendable {
 
   /// The cache of a temporary sidecar's own janitor; nil for any other subscription.
   func cacheOfTemporaryJanitor(_ subscription: Subscription) -> String? {
-    let isJanitor = subscription.name.hasPrefix(CacheRoots.prefixOfJanitors) && subscription.expireMilliseconds != nil
+    let isJanitor = SubscriberRole(subscription.name).isJanitor && subscription.expireMilliseconds != nil
     return isTemporary && isJanitor ? subscription.cache : nil
   }
 
   /// The hub then checks to which role the name belongs.
   func admit(_ given: Subscription) throws(OpFailure) -> Subscription {
-    if let role, role.kind == .engine, given.name.hasPrefix(CacheRoots.prefixOfJanitors) {
+    if let role, role.kind == .engine, SubscriberRole(given.name).isJanitor {
       throw OpFailure(.forbidden, role.refusal(to: "subscribe as \(given.name), which is the name of a janitor"))
     }
     var subscription = given

@@ -125,7 +125,10 @@ package enum EventHTTP {
         let service = try await hub.serviceOfConsumer(name, at: caller.attachedSidecar)
         if let role = caller.role { try await hub.checkHolder(of: service.name, against: role.nameHolder) }
         try await hub.catchUp(through: ops.compactMap(\.lastSettled).max())
-        let answers = AnswerSheet(count: lines.count) { bytes in
+        let answers = AnswerSheet(count: lines.count) { messages in
+          var encoded: [UInt8] = []
+          for message in messages { message.encodeLines(into: &encoded) }
+          let bytes: [UInt8] = encoded
           loop.execute { bound.value.respond(form.response("answers", lines: bytes)) }
         }
         for (index, line) in lines.enumerated() {
@@ -186,36 +189,6 @@ private final class FirstTurn: Sendable {
   private let isTaken = Atomic(false)
 
   func take() -> Bool { !isTaken.exchange(true, ordering: .relaxed) }
-}
-
-/// Collects answers in any order, and returns them in the order of the requests.
-private final class AnswerSheet: Sendable {
-  private struct State {
-    var answers: [EventMessage?]
-    var missing: Int
-  }
-
-  private let state: Mutex<State>
-  private let complete: @Sendable ([UInt8]) -> Void
-
-  init(count: Int, complete: @escaping @Sendable ([UInt8]) -> Void) {
-    state = Mutex(State(answers: Array(repeating: nil, count: count), missing: count))
-    self.complete = complete
-    if count == 0 { complete([]) }
-  }
-
-  func fill(_ index: Int, _ answer: EventMessage) {
-    let finished: [EventMessage?]? = state.withLock { state in
-      guard state.answers[index] == nil else { return nil }
-      state.answers[index] = answer
-      state.missing -= 1
-      return state.missing == 0 ? state.answers : nil
-    }
-    guard let finished else { return }
-    var bytes: [UInt8] = []
-    for answer in finished { answer?.encodeLines(into: &bytes) }
-    complete(bytes)
-  }
 }
 
 extension EventErrorCode {

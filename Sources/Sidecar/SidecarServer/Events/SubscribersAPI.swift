@@ -28,6 +28,11 @@ package enum SubscribersAPI {
     }
   }
 
+  /// For a caller in this process.
+  package static func forget(_ name: String, at hub: EventHub) async -> HTTPResponse {
+    await forget(name, by: nil, hub)
+  }
+
   /// Refuses where evictions would go on waiting for the name.
   private static func forget(_ name: String, by role: CallerRole?, _ hub: EventHub) async -> HTTPResponse {
     if let cache = hub.directory.policyNames.filter({ $0.value.contains(name) }).keys.min() {
@@ -48,10 +53,9 @@ package enum SubscribersAPI {
     if await service.isAttached {
       return .problem(409, "\(name) is connected, and would subscribe again: stop it first", field: "name")
     }
-    let answer: EventMessage = await withCheckedContinuation { continuation in
-      Task { await service.perform(.unsubscribe(forget: true), connection: nil) { continuation.resume(returning: $0) } }
+    guard case .ok? = await service.perform([.unsubscribe(forget: true)]).first else {
+      return .problem(503, "the store did not accept the change; try again")
     }
-    guard case .ok = answer else { return .problem(503, "the store did not accept the change; try again") }
     return HTTPResponse(status: 204, contentType: "application/json", body: ByteBuffer())
   }
 

@@ -16,7 +16,7 @@ extension WhyAPI {
     }
     var reports: [String: CallbackReport] = [:]
     for one in await sidecar.hub.statistics() where one.isConnected { reports[one.name] = one.callback }
-    if names.contains(where: { reports[$0] == nil && CallbackName($0) != nil }) {
+    if names.contains(where: { reports[$0] == nil && SubscriberRole($0).callback != nil }) {
       let caches = await otherMembers.checkups().values.flatMap { $0?.caches ?? [] }
       for one in caches.flatMap(\.subscribers) where one.isConnected { reports[one.name] = one.callback }
     }

@@ -94,7 +94,8 @@ enum APISchemas {
       "Consumer",
       object(
         "name:s connected:b elsewhere:b sidecar:s? expires:b? required:b? caught_up:b? owed_for:n? parked:i told:n? "
-          + "janitor:JanitorReport? callback:CallbackFacts? callback_age:n? events:WaitingEvents?")
+          + "janitor:JanitorReport? disk_verdict:DiskVerdict? callback:CallbackFacts? callback_age:n? events:WaitingEvents?"
+      )
     ),
     (
       "CallbackFacts",
@@ -102,7 +103,8 @@ enum APISchemas {
         "socket:s calls:CallbackProblem? listing:CallbackProblem? disk:CallbackProblem? remarks:[CallbackProblem? "
           + "tallies:[CallTally? failures:[FailedCall?")
     ),
-    ("CallbackProblem", object("reason:s remedy:s")),
+    ("CallbackProblem", object("code:s? reason:s remedy:s")),
+    ("DiskVerdict", object("short:b below_hard_mark:b company:[s")),
     ("CallTally", object("kind:s status:s count:i milliseconds:i")),
     ("FailedCall", object("seq:i tries:i reason:s")),
     ("WaitingEvents", object("cancels:i confirmations:i oldest:s? complete:b")),

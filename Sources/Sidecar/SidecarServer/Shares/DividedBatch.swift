@@ -56,15 +56,12 @@ struct DividedBatch: Sendable {
 
 extension SharesAPI {
   /// Answers a request with many lines.
-  func batch(
-    _ batch: KeyBatch, of cache: SidecarCache, _ share: KeyShare,
-    _ request: HTTPRequest, _ responder: any HTTPResponder, _ answer: DividedBatch.Answer
-  ) {
+  func response(
+    to batch: KeyBatch, of cache: SidecarCache, _ share: KeyShare, _ request: HTTPRequest, _ answer: DividedBatch.Answer
+  ) async -> HTTPResponse {
     var divided = DividedBatch(others(for: request, besides: share))
     for (entry, line) in zip(batch.requests, batch.lines) {
-      guard divided.add(entry, line: line, own: share) else {
-        return responder.respond(Self.misdirected(entry.key, cache, share))
-      }
+      guard divided.add(entry, line: line, own: share) else { return Self.misdirected(entry.key, cache, share) }
     }
     let passed = divided.passedCount
     if passed > 0 {
@@ -72,16 +69,14 @@ extension SharesAPI {
       sidecar.metrics.countHit(
         cache: cache.name, hook: .batch, outcome: Self.outcome, UInt64(passed), withoutUse: UInt64(withoutUse))
     }
-    responder.answer { [divided] in
-      if divided.groups.isEmpty { return batch.namingRefusedLines(in: answer.response([], [])) }
-      let answers = await withTaskGroup(of: HTTPResponse.self) { group in
-        for (owners, part) in divided.groups {
-          group.addTask { await self.take(part, owners, divided.links, of: cache, request, answer) }
-        }
-        return await group.reduce(into: []) { $0.append($1) }
+    if divided.groups.isEmpty { return batch.namingRefusedLines(in: answer.response([], [])) }
+    let answers = await withTaskGroup(of: HTTPResponse.self) { [divided] group in
+      for (owners, part) in divided.groups {
+        group.addTask { await self.take(part, owners, divided.links, of: cache, request, answer) }
       }
-      return answers.first { $0.status >= 400 } ?? batch.namingRefusedLines(in: Self.sum(answers, answer))
+      return await group.reduce(into: []) { $0.append($1) }
     }
+    return answers.first { $0.status >= 400 } ?? batch.namingRefusedLines(in: Self.sum(answers, answer))
   }
 
   /// Lets all sidecars that have these keys take them.

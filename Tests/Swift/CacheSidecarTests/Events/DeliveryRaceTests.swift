@@ -15,9 +15,9 @@ import Testing
 
     var text: String { received.withLock { $0 } }
 
-    func send(_ bytes: [UInt8]) { received.withLock { $0 += String(decoding: bytes, as: UTF8.self) } }
+    func send(_ message: EventMessage) { received.withLock { $0 += message.line } }
     func flush() -> Bool { false }
-    func close(after bytes: [UInt8]) { send(bytes) }
+    func close(with message: EventMessage?) { if let message { send(message) } }
   }
 
   /// One sidecar writes the eviction of `kept` and a cancel of another entry, and a second sidecar delivers them.

@@ -95,7 +95,7 @@ struct SubscriberBench {
 
   private mutating func perform(_ action: SubscriberAction) -> SubscriberEvent? {
     switch action {
-    case .send(let connection, .cancel(let sequence, let of, _, _, _)):
+    case .send(let connection, .cancel(let sequence, let of, _, _, _, _)):
       said.append("\(connection): cancel \(sequence) of \(of)")
     case .send(let connection, .hello(let hello)): said.append("\(connection): hello \(hello.acknowledged)")
     case .send(let connection, .gap(let first)): said.append("\(connection): gap \(first)")

@@ -11,6 +11,7 @@ struct CacheOracle {
   struct Eviction {
     var entry: EntryName
     var generation: UInt64
+    var refs: [Bytes]
     var decidedAt: Int64
     /// The time at which the eviction was cancelled or settled.
     var endedAt: Int64?
@@ -61,8 +62,8 @@ struct CacheOracle {
   private var cancelled: Set<UInt64> = []
   var cancelledCount: Int { cancelled.count }
 
-  init() {
-    for policy in SimulatedSidecar.policies { policies[policy.name] = policy }
+  init(_ all: [CachePolicy] = SimulatedSidecar.policies) {
+    for policy in all { policies[policy.name] = policy }
   }
 
   // MARK: Answers and deliveries
@@ -105,6 +106,21 @@ struct CacheOracle {
       event.sequence > told[name]!.highest, "\(name) is told of \(event.sequence) after \(told[name]!.highest)")
     told[name]!.highest = event.sequence
     checkBound(since: eviction.decidedAt, "\(name) is told of \(event.sequence)", world)
+  }
+
+  /// Whether this event, an eviction or the cancel of one on request, still tells a subscriber to delete the blob.
+  func isDue(_ sequence: UInt64) -> Bool {
+    guard case .cancel(let entry, let eviction, _)? = items[sequence] else {
+      return evictions[sequence].map { $0.endedAt == nil } ?? false
+    }
+    guard case .evict(_, _, .deleted, _, _, let registered, _)? = items[eviction] else { return false }
+    return records[entry].map { $0.registeredAtMilliseconds == registered } ?? true
+  }
+
+  /// The earlier evictions, still in force, of entries that refer to this one.
+  func pendingReferrers(of key: Bytes, in cache: String, before sequence: UInt64) -> [UInt64] {
+    let earlier = evictions.filter { $0.key < sequence && $0.value.endedAt == nil && $0.value.entry.cache == cache }
+    return earlier.filter { $0.value.refs.contains(key) }.keys.sorted()
   }
 
   private func checkBound(since: Int64, _ what: @autoclosure () -> String, _ world: World) {
@@ -249,7 +265,7 @@ struct CacheOracle {
     else {
       return world.oracle.violate("\(entry.path) is evicted as \(sequence), which the journal knows otherwise")
     }
-    evictions[sequence] = Eviction(entry: entry, generation: record.generation, decidedAt: world.now)
+    evictions[sequence] = Eviction(entry: entry, generation: record.generation, refs: record.refs, decidedAt: world.now)
     world.oracle.expect(
       markers[entry] == nil && (reason != .expired || leaseEndedAt[entry] != nil || held.contains(entry)),
       "\(entry.path) is evicted as \(sequence) while its lease runs")

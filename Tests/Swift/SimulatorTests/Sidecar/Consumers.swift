@@ -74,7 +74,7 @@ extension World {
     case .evictBatch(let events):
       for event in events where consumers[place].connection != nil { consider(event, place) }
     case .evict(let event): consider(event, place)
-    case .cancel(let sequence, let of, _, _, _):
+    case .cancel(let sequence, let of, _, _, _, _):
       cacheOracle.isCancelled(sequence, at: consumers[place].subscription.name)
       consumers[place].open.remove(of)
       consumers[place].finished.insert(of)

@@ -1,7 +1,7 @@
 import CacheSidecar
 import DeliveryCore
 
-/// A consumer's connection to the event socket of a sidecar. The commands arrive in order, and so do the lines.
+/// A consumer's connection to the event socket of a sidecar. The commands arrive in order, and so do the messages.
 final class SimulatedConnection: EventSink, @unchecked Sendable {
   let sidecar: SimulatedSidecar
   let isCongested = false
@@ -24,7 +24,7 @@ final class SimulatedConnection: EventSink, @unchecked Sendable {
     guard let hub = sidecar.product?.hub else { return }
     let number = hub.newConnection()
     // While the store does not answer, the consumer connects again.
-    guard let service = try? await hub.service(for: subscription) else { return close(after: []) }
+    guard let service = try? await hub.service(for: subscription) else { return close(with: nil) }
     await service.attach(number, subscription, .stream, self)
     for await op in commands { await service.perform(op, connection: number) { self.tell($0) } }
     await service.detach(number)
@@ -37,22 +37,19 @@ final class SimulatedConnection: EventSink, @unchecked Sendable {
 
   // MARK: The sidecar's side
 
-  func send(_ bytes: [UInt8]) {
-    for line in bytes.split(separator: UInt8(ascii: "\n")) where !sidecar.isStopped {
-      switch Result(catching: { try ReceivedMessage(parsingLine: line) }) {
-      case .success(.evict(let events)): deliver(events)
-      case .success(.cancel(let sequence, let of, let entry, let generation, _)):
-        tell(.cancel(sequence: sequence, of: of, entry, generation: generation))
-      case .success(.gap(let first)): tell(.gap(first: first))
-      case .success: break
-      case .failure(let error): world.oracle.violate("\(name) cannot read a line: \(error)")
-      }
+  func send(_ message: EventMessage) {
+    guard !sidecar.isStopped else { return }
+    switch message {
+    case .evict(let event): deliver([event])
+    case .evictBatch(let events): deliver(events)
+    case .cancel, .gap: tell(message)
+    case .hello, .heartbeat, .notice, .ok, .failure: break
     }
   }
 
   func flush() -> Bool { false }
 
-  func close(after bytes: [UInt8]) {
+  func close(with message: EventMessage?) {
     input.finish()
     if !sidecar.isStopped { world.schedule(.consumer(place, .closed(self)), afterMicroseconds: 100) }
   }

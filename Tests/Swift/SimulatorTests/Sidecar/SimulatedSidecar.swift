@@ -26,6 +26,8 @@ enum SidecarMistake {
   case missesDeletions
   /// Has a wall clock that stands still whenever the lease clock does.
   case pausesWallClock
+  /// Calls a server without asking the store whether the deletion is still due.
+  case callsUnchecked
 }
 
 /// The sidecar that ships, in a member's process. Only its clock, its threads and its sockets are simulated.
@@ -60,6 +62,8 @@ final class SimulatedSidecar: @unchecked Sendable {
   private var isAwake = false
   /// Steps that became due while the process was paused.
   private var deferred: [Int] = []
+  /// When the last pause of the process has ended.
+  private(set) var resumedAt: Int64 = 0
 
   init(in member: SimulatedMember, of world: World) {
     self.world = world
@@ -147,7 +151,7 @@ final class SimulatedSidecar: @unchecked Sendable {
   // MARK: Time
 
   /// No simulated clock is right.
-  private var clock: SidecarClock {
+  var clock: SidecarClock {
     let now: @Sendable () -> Int64 = { [unowned self] in member.time(world.now).milliseconds + suspendedMilliseconds }
     var clock = SidecarClock(monotonicMilliseconds: now) { [unowned self] in
       if world.mistake == .pausesWallClock { return node.leaseClock.milliseconds }
@@ -198,6 +202,7 @@ final class SimulatedSidecar: @unchecked Sendable {
   }
 
   func resumed() throws {
+    resumedAt = world.now
     let due = deferred
     deferred = []
     for task in due { try perform(task) }
@@ -222,6 +227,7 @@ extension World {
     for id in alive where sidecars[id] == nil && sidecars.count < Self.sidecarCount {
       sidecars[id] = SimulatedSidecar(in: members[id]!, of: self)
     }
+    callback?.supervise()
   }
 
   func endSidecar(of id: NodeID) {
