@@ -64,6 +64,7 @@ package final class Sidecar: Sendable {
   private let limits: LimitKeeper
   private let decider: EvictionDecider
   private let evictor: Evictor
+  private let hitWriter: HitWriter
   private let election: EvictorElection
   private let logger: Logger
 
@@ -105,6 +106,7 @@ package final class Sidecar: Sendable {
     let unclaimed = UnclaimedEvictions(context: context, committer: committer, logger: logger)
     evictor = Evictor(
       context: context, journal: journal, decider: decider, unclaimed: unclaimed, insight: insight, logger: logger)
+    hitWriter = HitWriter(context, logger: logger)
     let candidate = setup.candidate ?? String(setup.clock.random(), radix: 16)
     election = EvictorElection(context: context, name: candidate, logger: logger)
   }
@@ -168,6 +170,7 @@ package final class Sidecar: Sendable {
       group.addTask { await self.insight.run() }
       group.addTask { await self.actions.run() }
       group.addTask { await RenewalSweeper(context).run() }
+      group.addTask { await self.hitWriter.run() }
       group.addTask { await self.keepHouse() }
       let interval = context.store.limits.rescanMilliseconds
       for waits in [pipelines.waits, confirmationWaits] {
@@ -176,6 +179,9 @@ package final class Sidecar: Sendable {
       await election.run { await self.serve(isEvictor: $0) }
     }
   }
+
+  /// Stores the order of use, after the last hit before a stop.
+  package func writeAllHits() async { await hitWriter.write(isStopping: true) }
 
   private func keepHouse() async {
     while let gate = context.clock.gate, let pause = caches.values.map(\.policy.housekeepingMilliseconds).min() {

@@ -66,7 +66,9 @@ package final class RequestBatcher: Sendable {
   ) -> Bool {
     let policyNumber = cache.policyNumber
     switch cache.admitHit(mark, sizeBytes: sizeBytes, at: now, completion: completion) {
-    case .coalesced: return true
+    case .coalesced:
+      cache.noteUnwrittenHit(key, mark)
+      return true
     case .joined: return false
     case .mustRenew(let known):
       var work = EntryWork(
@@ -193,7 +195,7 @@ package final class RequestBatcher: Sendable {
       plans.additions.reserveCapacity(batch.count)
     } else {
       for work in batch {
-        guard let known = work.known, !known.hasRefs, !needsRecords else {
+        guard let known = work.known, !known.hasRefs, !known.isWrittenBehind, !needsRecords else {
           lookups.append(work)
           continue
         }
@@ -249,6 +251,7 @@ package final class RequestBatcher: Sendable {
     case .renew(let renewal):
       if work.completion != nil, work.cache.isFresh(work.mark, markerRevision: renewal.markerRevision, at: now) {
         if work.request != .touch { work.cache.countUnrecordedHits(1) }
+        work.cache.noteUnwrittenHit(work.key, work.mark)
         finish(work, .success(.coalesced))
       } else {
         plans.renewals.append(Renewal(work: work, renewal: renewal))

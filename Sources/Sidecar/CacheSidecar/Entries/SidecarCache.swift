@@ -29,6 +29,7 @@ package final class SidecarCache: Sendable {
   private let heard = Mutex(HeardTime())
   private let currentRules: Mutex<CacheRules>
   private let otherUnrecordedHits = Atomic<UInt64>(0)
+  private let isWritingHits: Atomic<Bool> = Atomic(false)
   private let policyCount = Atomic<Int>(0)
   /// The number and the count of `share`, for each request without a lock; 0 without a share.
   private let packedShare: Atomic<UInt64>
@@ -72,6 +73,7 @@ package final class SidecarCache: Sendable {
       /// Indexed by the numbers that the coalescer gives to renewals. An element is nil only while its number is free.
       var waiters: [Waiters?] = []
       var coalescedCount: UInt64 = 0
+      var unwritten: UnwrittenHits = UnwrittenHits()
     }
     let state: Mutex<State>
 
@@ -241,6 +243,38 @@ package final class SidecarCache: Sendable {
     }
     if wasCovered { revocations.load()?.tell(key) }
   }
+
+  // MARK: Hits that are written behind
+
+  /// `HitWriter` sets it.
+  var writesHits: Bool {
+    get { isWritingHits.load(ordering: .relaxed) }
+    set { isWritingHits.store(newValue, ordering: .relaxed) }
+  }
+
+  var hasUnwrittenHits: Bool { shards.contains { shard in shard.state.withLock { !$0.unwritten.isEmpty } } }
+
+  func noteUnwrittenHit(_ key: Bytes, _ mark: KeyMark) {
+    if writesHits { shard(mark).state.withLock { $0.unwritten.note(key, mark) } }
+  }
+
+  func takeUnwrittenHits(all: Bool) -> [Bytes] {
+    let now: Int64 = clock.monotonicMilliseconds()
+    let window: Int64 = policy.windowMilliseconds
+    return shards.flatMap { shard in
+      shard.state.withLock { state in
+        let pause: Duration = all ? .zero : state.coalescer.writePause(windowMilliseconds: window, at: now)
+        return state.unwritten.take(afterPauseOf: pause, at: now)
+      }
+    }
+  }
+
+  func noteWrittenHit(_ key: Bytes, on lease: LeaseID, at time: Int64) {
+    let mark: KeyMark = KeyMark(key)
+    shard(mark).state.withLock { $0.coalescer.noteWrittenHit(mark, on: lease, issuedAt: time) }
+  }
+
+  // MARK: What else is remembered
 
   /// See `HitCoalescer.doubtSize`.
   func doubtSize(of key: KeyMark) { shard(key).state.withLock { $0.coalescer.doubtSize(of: key) } }

@@ -15,6 +15,8 @@ package struct RenewedLease: Hashable, Sendable {
   package var lacksSize = false
   /// The TTL was given with the registration.
   package var hasOwnTTL = false
+  /// A hit was written behind, so `windowMilliseconds` is only the rest of the window. The next renewal must read the record.
+  package var isWrittenBehind: Bool = false
   /// The hook that has reported the last use.
   package var reporter = Reporter.http
   // These small members share eight bytes.
@@ -61,6 +63,7 @@ package struct HitCoalescer: Sendable {
 
   private static let renewalsPerTurnover: Int64 = 4
   private static let minCoverMilliseconds: Int64 = 1_000
+  private static let longestWritePause: Duration = .seconds(60)
   private static let maxDoubtedSizes: Int = 4_096
 
   /// When the entries that a limit on space has taken last were used.
@@ -135,7 +138,7 @@ package struct HitCoalescer: Sendable {
     !doubtedSizes.isEmpty && doubtedSizes.remove(key) != nil
   }
 
-  /// A full cache may replace its entries within a window. Coalesced hits are lost at a restart, and do not reach the evictor from
+  /// A full cache may replace its entries within a window. Coalesced hits are written late or never, and do not reach the evictor from
   /// every sidecar, so the entries in use may look like the oldest. From now on, a renewal covers hits for only a part of the
   /// victims' age.
   package mutating func noteVictims(usedAt time: Int64) { victimsUseMilliseconds = time }
@@ -146,8 +149,28 @@ package struct HitCoalescer: Sendable {
   private func isCovered(by lease: RenewedLease, at now: Int64) -> Bool {
     let renewedAt = lease.freshUntilMilliseconds - lease.windowMilliseconds
     guard lease.covers(hitAtMilliseconds: now), renewedAt >= coversEndMilliseconds else { return false }
-    guard let victimsUseMilliseconds else { return true }
-    return now - renewedAt <= max(Self.minCoverMilliseconds, (now - victimsUseMilliseconds) / Self.renewalsPerTurnover)
+    return coverMilliseconds(at: now).map { now - renewedAt <= $0 } ?? true
+  }
+
+  /// Nil until a limit has evicted.
+  private func coverMilliseconds(at now: Int64) -> Int64? {
+    victimsUseMilliseconds.map { max(Self.minCoverMilliseconds, (now - $0) / Self.renewalsPerTurnover) }
+  }
+
+  /// How long a busy entry rests between two writes. See `UnwrittenHits`.
+  package func writePause(windowMilliseconds: Int64, at now: Int64) -> Duration {
+    min(Self.longestWritePause, .milliseconds(min(windowMilliseconds, coverMilliseconds(at: now) ?? .max)))
+  }
+
+  /// A hit on this lease was written behind. The cover ends when it would have, because only a hit that is answered after its
+  /// renewal is counted, and renews the entry's twin and its narinfo.
+  package mutating func noteWrittenHit(_ key: KeyMark, on lease: LeaseID, issuedAt time: Int64) {
+    guard case .renewed(var known) = knowledge(of: key), known.lease == lease else { return }
+    guard time > known.freshUntilMilliseconds - known.windowMilliseconds else { return }
+    known.freshUntilMilliseconds = max(known.freshUntilMilliseconds, time)
+    known.windowMilliseconds = known.freshUntilMilliseconds - time
+    known.isWrittenBehind = true
+    if current[key] != nil { current.set(.renewed(known), for: key) } else { previous.set(.renewed(known), for: key) }
   }
 
   /// Call this when the renewal requested by `hit` has ended, successfully or not. Returns its number.

@@ -37,7 +37,7 @@ package struct RenewalTable: Sendable {
     var freshUntilMilliseconds: Int64 = 0
     /// The granted milliseconds, with the last hit, the reporter and the flags in the lowest bits.
     var granted: Int64 = 0
-    /// The window's milliseconds, with the generation in the lowest bits.
+    /// The window's milliseconds, with a flag and the generation in the lowest bits.
     var window: Int64 = 0
   }
 
@@ -104,7 +104,8 @@ extension RenewalTable.Slot {
   private static let sizeFlag: Int64 = 2
   private static let ttlFlag: Int64 = 4
   private static let lostFlag: Int64 = 8
-  private static let windowShift: Int64 = 20
+  private static let windowShift: Int64 = 21
+  private static let writtenBehindFlag: Int64 = 1 << 20
   private static let generationMask: Int64 = (1 << 20) - 1
 
   fileprivate init(_ key: KeyMark, _ knowledge: RenewalKnowledge) {
@@ -125,6 +126,7 @@ extension RenewalTable.Slot {
     // Nothing depends on the exact generation, so lives from the millionth on count as one.
     window = known.windowMilliseconds << Self.windowShift
     window |= Int64(min(known.generation, UInt64(Self.generationMask)))
+    if known.isWrittenBehind { window |= Self.writtenBehindFlag }
   }
 
   private var windowBegin: Int64 { freshUntilMilliseconds - window >> Self.windowShift }
@@ -154,6 +156,7 @@ extension RenewalTable.Slot {
     known.hasOwnTTL = granted & Self.ttlFlag != 0
     known.reporter = Reporter(rawValue: UInt8(granted >> Self.reporterShift & Self.reporterMask)) ?? .http
     known.size = size
+    known.isWrittenBehind = window & Self.writtenBehindFlag != 0
     return .renewed(known)
   }
 }
