@@ -9,6 +9,8 @@ Sections, in their order:
              --only names it
   engine     `leasehold watch --engine` beside `docker system df`, on a thousand images; only where --only names it
   handler    calls to the Go handler of the manual, beside a plain HTTP client; only where --only names it
+  call-costs the CPU and the speed of calls, beside the builds of --against; only where --only names it
+  use-order  hits that three members write behind, beside the builds of --against; only where --only names it
   full-cache a cache that its callback keeps full, beside Redis and the builds of --against; only where --only names it
   library    Examples/SwiftCache with and without the library LeaseholdClient; only where --only names it
   requests   put, txn, range, lease grant, keepalive
@@ -43,6 +45,7 @@ import sys
 import tempfile
 import traceback
 
+import call_costs
 import callbacks
 import clean
 import decisions
@@ -61,6 +64,7 @@ import sampling
 import scale
 import servers
 import space
+import stored_hits
 import tables
 import tools
 
@@ -74,7 +78,7 @@ GOAL_COUNT = 10_000_000
 # Sections without etcd, which do not need the tools that take minutes to build.
 ALONE = {
     "clean", "decisions", "engine", "entries", "fleet", "folder", "handler", "library", "releases", "scale", "space", "hits",
-    "callbacks", "full-cache"}
+    "callbacks", "full-cache", "call-costs", "use-order"}
 
 
 def options():
@@ -82,7 +86,7 @@ def options():
     parser.add_argument("--leasehold", required=True, help="the executable (Tests/Benchmarks/run builds it)")
     parser.add_argument("--etcd", help="another etcd, or a server with its flags; default: the newest packaged one")
     parser.add_argument("--against", action="append", default=[], metavar="PROGRAM",
-                        help="another build, for releases, requests, entries and full-cache")
+                        help="another build, for releases, requests, entries, full-cache, call-costs and use-order")
     parser.add_argument("--quick", action="store_true", help="one short round, a tenth of the leases")
     parser.add_argument("--rounds", type=int, help="default 3, with --quick 1")
     parser.add_argument("--seconds", type=float, help=f"of each measurement; default about {ROUND_SECONDS}")
@@ -280,6 +284,8 @@ SECTIONS = {
     "callbacks": whole("callbacks", callbacks), "cluster": when_named("cluster", cluster),
     "scale": when_named("scale", whole("scale", scale)), "fleet": when_named("fleet", whole("fleet", fleet)),
     "handler": when_named("handler", whole("handler", handler)),
+    "call-costs": when_named("call-costs", whole("call-costs", call_costs)),
+    "use-order": when_named("use-order", whole("use-order", stored_hits)),
     "full-cache": when_named("full-cache", whole("full-cache", full_cache)),
     "library": when_named("library", whole("library", library)),
     "space": when_named("space", whole("space", space)), "goals": when_named("goals", whole("goals", goals))}

@@ -218,7 +218,7 @@ def run(context):
     short, _ = listing(context, listed // 10)
     long, mebibytes = listing(context, listed)
     rows = [
-        ("evictions a second, over the calls of a plain client", ("≥", 0.5, " ×"), ratio),
+        ("evictions a second, over the calls of a plain client", ("≥", 0.8, " ×"), ratio),
         ("evictions a second, if each takes 60 ms", ("≥", 100, ""), slow_deletions(context)),
         (f"list of {listed:,} blobs, time over that of a tenth", ("≤", 12, " ×"),
          goals.Found(long / short, note=f"{long:.1f} and {short:.1f} s")),

@@ -1,0 +1,102 @@
+"""What it costs that a node writes the hits within the window behind, in a cache with a limit: beside other builds."""
+
+import contextlib
+import json
+import os
+import statistics
+import sys
+import time
+from pathlib import Path
+
+import servers
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "Harness"))
+
+from cluster import Cluster
+from harness import Workspace, total
+
+KEYS = 10_000
+KEYS_A_REQUEST = 100
+HITS_A_SECOND = 20_000
+SECONDS = 300
+QUICK_SECONDS = 30
+SINGLE_HITS = 5_000
+PATH = "/v1/caches/blobs"
+
+
+class Site:
+    def __init__(self, build):
+        self.space = Workspace()
+        cluster = Cluster(self.space, None, tls=False)
+        self.members = list(cluster.members.values())
+        for member in self.members:
+            member.caches = ["blobs:ttl=7d,size=1TB"]
+            member.command = lambda usual=member.command: [build, *usual()[1:]]
+        cluster.start()
+        self.apis = [self.space.own(Connection(member)) for member in self.members]
+        self.apis[0].post("entries", json.dumps([{"key": key(number), "size": 4_096} for number in range(KEYS)]))
+
+    def close(self):
+        self.space.close()
+
+    def cpu_seconds(self):
+        return sum(servers.Server.cpu_seconds(member) for member in self.members)
+
+    def store_bytes(self):
+        return max(total(member.metrics(), "etcd_mvcc_db_total_size_in_use_in_bytes") for member in self.members)
+
+
+class Connection:
+    def __init__(self, member):
+        self.api = member.api()
+
+    def post(self, resource, body=""):
+        self.api.request("POST", f"{PATH}/{resource}", body)
+        answer = self.api.getresponse()
+        text = answer.read()
+        if answer.status >= 300:
+            raise RuntimeError(f"{resource} was refused: {text}")
+
+    def stop(self):
+        self.api.close()
+
+
+def key(number):
+    return f"{number:040x}"
+
+
+def pour_hits(sites, seconds):
+    """All sites take their hits at the same time. Each key has hits at each member."""
+    bodies = ["\n".join(map(key, range(first, first + KEYS_A_REQUEST))) for first in range(0, KEYS, KEYS_A_REQUEST)]
+    begin = time.monotonic()
+    for number in range(seconds * HITS_A_SECOND // KEYS_A_REQUEST):
+        time.sleep(max(0.0, begin + number * KEYS_A_REQUEST / HITS_A_SECOND - time.monotonic()))
+        for site in sites:
+            site.apis[number % len(site.apis)].post("hits", bodies[number % len(bodies)])
+
+
+def single_hit_microseconds(sites):
+    times = [[] for _ in sites]
+    for number in range(SINGLE_HITS):
+        for site, own in zip(sites, times):
+            begin = time.perf_counter()
+            site.apis[0].post(f"hit/{key(number)}")
+            own.append(time.perf_counter() - begin)
+    return [statistics.median(own) * 1e6 for own in times]
+
+
+def run(context):
+    os.environ["LEASEHOLD"] = context.leasehold
+    seconds = QUICK_SECONDS if context.quick else SECONDS
+    builds = [context.leasehold, *context.other_builds]
+    with contextlib.ExitStack() as stack:
+        sites = [stack.enter_context(contextlib.closing(Site(build))) for build in builds]
+        pour_hits(sites, 2)
+        before = [(site.cpu_seconds(), site.store_bytes()) for site in sites]
+        pour_hits(sites, seconds)
+        after = [(site.cpu_seconds(), site.store_bytes()) for site in sites]
+        print(f"Three members take {HITS_A_SECOND:,} hits a second on {KEYS:,} keys, {KEYS_A_REQUEST} in a request, for {seconds} s.\n")
+        print("| program | CPU of all members | growth of the store | a single hit within its window, median |\n|---|---|---|---|")
+        for build, (cpu, size), (later_cpu, later_size), single in zip(builds, before, after, single_hit_microseconds(sites)):
+            print(f"| {build} | {later_cpu - cpu:.1f} s | {later_size - size:,.0f} B | {single:.0f} µs |")
+    print()
