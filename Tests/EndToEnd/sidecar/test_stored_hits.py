@@ -10,6 +10,7 @@ from test_size_limits import BLOB_BYTES, TICK_SECONDS, Limited
 COUNT = 60
 LIMIT = f"size=high={COUNT * BLOB_BYTES};low={COUNT * BLOB_BYTES}"
 USED = names("used", 20)
+UNUSED = names("unused", COUNT - len(USED))
 
 
 class StoredHits(Limited):
@@ -18,7 +19,7 @@ class StoredHits(Limited):
         self.start(policy)
         self.register(USED)
         time.sleep(TICK_SECONDS)
-        self.register(names("unused", COUNT - len(USED)))
+        self.register(UNUSED)
         time.sleep(TICK_SECONDS)
 
     def hit_all(self, sidecar=None):
@@ -28,10 +29,10 @@ class StoredHits(Limited):
         """They are those of the store, without what the sidecar remembers."""
         return {key: entry["age"] for key, entry in self.node.entries("blobs", "live").items()}
 
-    def wait_for_write(self, keys=USED, than="unused0"):
+    def wait_for_write(self, keys=USED):
         def is_written():
             ages = self.ages()
-            return all(ages[key] < ages[than] for key in keys)
+            return all(ages[key] < ages[UNUSED[0]] for key in keys)
 
         self.wait(is_written, "the write of the hits")
 
@@ -53,11 +54,11 @@ class StoredHits(Limited):
         self.start(LIMIT)
         self.register(USED)
         time.sleep(TICK_SECONDS)
-        self.register(["unused0"])
+        self.register([UNUSED[0]])
         self.hit_all()
         self.wait_for_write()
         time.sleep(TICK_SECONDS)
-        self.register(names("unused", COUNT - len(USED))[1:])
+        self.register(UNUSED[1:])
         time.sleep(TICK_SECONDS)
         self.hit_all()
         self.node.stop()
@@ -71,10 +72,10 @@ class StoredHits(Limited):
         self.hit_all(attached)
         self.wait_for_write()
         time.sleep(TICK_SECONDS)
-        self.register(names("unused", COUNT - len(USED)), size=BLOB_BYTES - 1)
+        self.register(UNUSED, size=BLOB_BYTES - 1)
         time.sleep(TICK_SECONDS)
         self.hit_all(attached)
-        self.wait(lambda: all(self.node.entry("blobs", key)["idle"] < self.ages()["unused0"] for key in USED), "the forwarding")
+        self.wait(lambda: all(self.node.entry("blobs", key)["idle"] < self.ages()[UNUSED[0]] for key in USED), "the forwarding")
         self.node.stop()
         self.node.start()
         self.expect_unused_go()
@@ -89,7 +90,7 @@ class StoredHits(Limited):
         self.hit("action")
         self.wait(lambda: total(self.node.sidecar_metrics(), "leasehold_refs_renewed_total"), "the renewal of the blob")
         time.sleep(TICK_SECONDS)
-        self.register(["unused0"])
+        self.register([UNUSED[0]])
         time.sleep(TICK_SECONDS)
         renewals = total(self.node.sidecar_metrics(), "leasehold_renewals_total")
         self.hit("action")
@@ -111,7 +112,7 @@ class StoredHits(Limited):
         self.node.stop()
         self.node.start()
         ages = self.ages()
-        self.assertGreater(ages[USED[0]], ages["unused0"])
+        self.assertGreater(ages[USED[0]], ages[UNUSED[0]])
 
 
 if __name__ == "__main__":
