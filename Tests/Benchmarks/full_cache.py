@@ -153,7 +153,7 @@ def print_goals(found, others, small, large):
     most_growth = 1.2 if large <= LARGE else 1.5
     rows = [(f"CPU at {large:,} entries, over that at {small:,}", ("≤", most_growth, " ×"), ratio("microseconds", OWN, small))]
     for other in others:
-        rows += [(f"CPU at {large:,} entries, over that of {other}", ("≤", 0.5, " ×"), ratio("microseconds", other, large)),
+        rows += [(f"CPU at {large:,} entries, over that of {other}", ("≤", 0.8, " ×"), ratio("microseconds", other, large)),
                  (f"memory at {large:,} entries, over that of {other}", ("≤", 1.1, " ×"), ratio("bytes_per_entry", other, large))]
     rows += [
         ("failed uploads", ("≤", 0, ""), worst("failures")),

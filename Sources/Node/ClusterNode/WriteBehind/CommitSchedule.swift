@@ -17,7 +17,8 @@ package struct CommitSchedule {
 
   /// Changes of this size are a few pages of the state file.
   package static let fewBytes = 16 * 1_024
-  package static let restMilliseconds: Int64 = 100
+  /// Each commit rewrites the paths to its leaves and the list of free pages, however little has changed. No answer waits for it.
+  package static let restMilliseconds: Int64 = 1_000
   /// The pause is this factor times the last commit's duration, but at most `maxRestMilliseconds`, so that one slow
   /// commit does not delay the next one for long.
   package static let restFactor: Int64 = 9
