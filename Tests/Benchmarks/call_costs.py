@@ -1,4 +1,4 @@
-"""What a callback costs, beside other builds: the node's CPU for an eviction, and the calls a second through each kind of sidecar."""
+"""What a callback costs, beside other builds: the node's CPU for an eviction, and calls a second through each kind of sidecar."""
 
 import contextlib
 import json

@@ -95,7 +95,8 @@ def run(context):
         before = [(site.cpu_seconds(), site.store_bytes()) for site in sites]
         pour_hits(sites, seconds)
         after = [(site.cpu_seconds(), site.store_bytes()) for site in sites]
-        print(f"Three members take {HITS_A_SECOND:,} hits a second on {KEYS:,} keys, {KEYS_A_REQUEST} in a request, for {seconds} s.\n")
+        print(f"Three members take {HITS_A_SECOND:,} hits a second on {KEYS:,} keys, {KEYS_A_REQUEST} in a request, "
+              f"for {seconds} s.\n")
         print("| program | CPU of all members | growth of the store | a single hit within its window, median |\n|---|---|---|---|")
         for build, (cpu, size), (later_cpu, later_size), single in zip(builds, before, after, single_hit_microseconds(sites)):
             print(f"| {build} | {later_cpu - cpu:.1f} s | {later_size - size:,.0f} B | {single:.0f} µs |")
