@@ -31,7 +31,7 @@ MINIMUM_SECONDS = 10
 WARM_SECONDS = 15
 QUICK_SECONDS = 10
 # One walk over the cache serves this part of its entries, so a shorter measurement could miss the walk.
-WALK_SHARE = 3 / 64
+WALK_SHARE = 3 / 32
 WALKED_PER_SECOND = 100_000
 FILL_SECONDS = 3_600
 # A program that exceeds a size would leave the disk overfull.
@@ -153,8 +153,11 @@ def print_goals(found, others, small, large):
     most_growth = 1.2 if large <= LARGE else 1.5
     rows = [(f"CPU at {large:,} entries, over that at {small:,}", ("≤", most_growth, " ×"), ratio("microseconds", OWN, small))]
     for other in others:
-        rows += [(f"CPU at {large:,} entries, over that of {other}", ("≤", 0.8, " ×"), ratio("microseconds", other, large)),
-                 (f"memory at {large:,} entries, over that of {other}", ("≤", 1.1, " ×"), ratio("bytes_per_entry", other, large))]
+        for count in (small, large):
+            cpu = max(found[OWN, count, limit].microseconds / found[other, count, limit].microseconds for limit in LIMITS)
+            rows.append((f"CPU at {count:,} entries, over that of {other}", ("≤", 0.8, " ×"), cpu))
+        memory = ratio("bytes_per_entry", other, large)
+        rows.append((f"memory at {large:,} entries, over that of {other}", ("≤", 1.1, " ×"), memory))
     rows += [
         ("failed uploads", ("≤", 0, ""), worst("failures")),
         ("most above the size limit, in seconds of uploads", ("≤", 3, " s"), worst("excess_seconds", limits=["size"])),
@@ -186,11 +189,8 @@ def run(context):
         print("| program | entries | limit | CPU for a stored upload and a read | failed uploads | above the limit "
               "| misses, over an exact LRU's | memory for an entry |\n|---|---|---|---|---|---|---|---|")
         found = {}
-        # Another build gets a turn of its own: on a busy machine its walks fall behind, and it does only a part of the work.
-        turns = [[site for site in sites if site.title not in context.other_builds]]
-        turns += [[site for site in sites if site.title == build] for build in context.other_builds]
-        for limit, turn in itertools.product(LIMITS, turns):
-            for site, figures in zip(turn, measure(turn, limit, seconds)):
+        for limit in LIMITS:
+            for site, figures in zip(sites, measure(sites, limit, seconds)):
                 found[site.title, site.count, limit] = figures
                 print_row(site, limit, figures)
         print_goals(found, context.other_builds, small, large)

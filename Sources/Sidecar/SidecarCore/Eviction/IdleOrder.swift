@@ -44,7 +44,7 @@ package struct IdleOrder: Sendable {
   }
 
   /// A walk chooses this part of the cache beyond what is needed. So a victim costs the same share of a walk at any size.
-  private static let reserveDivisor: Int64 = 16
+  private static let reserveDivisor: Int64 = 8
   /// The next walk begins when this part of the reserve is left.
   private static let lowDivisor: Int64 = 4
   /// During a walk, this part of the order may be entries that the next sort drops.
@@ -96,7 +96,7 @@ package struct IdleOrder: Sendable {
   }
 
   /// Whether a limit with so much room left is near enough to need an order soon.
-  package static func isNear(room: Double, size: Double) -> Bool { room < size / Double(2 * reserveDivisor) }
+  package static func isNear(room: Double, size: Double) -> Bool { room < size / Double(lowDivisor * reserveDivisor) }
 
   /// Whether the next walk should begin, so that it ends before this order does.
   package func isLow(in totals: CacheTotals) -> Bool {
