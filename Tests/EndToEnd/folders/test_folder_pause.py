@@ -34,7 +34,9 @@ class Weekend(Folder):
             self.wait(lambda: all(entry.get("remaining", 0) > 0 for entry in self.server.entries("c").values()), "the decisions")
         self.assertEqual(keys, self.present(keys))
         self.wait(lambda: self.cache()["hearing"]["state"] == "silent", "the pause")
-        self.run_as_user(leasehold(), "doctor", "--api", f"unix:{self.server.api_path}", prefix=clocks.prefix)
+        # To the janitor, a moved clock looks like a sidecar that has not answered for hours, so it connects anew.
+        doctor = [leasehold(), "doctor", "--api", f"unix:{self.server.api_path}"]
+        self.wait(lambda: self.run_as_user(*doctor, prefix=clocks.prefix, check=False).returncode == 0, "doctor's tick")
 
     def test_every_watch_has_the_pause_unless_it_is_turned_off(self):
         self.watch(ttl="1h")
