@@ -15,6 +15,8 @@ BLOB_BYTES = 10_000
 # Uses that are so far apart have a certain order.
 TICK_SECONDS = 0.3
 TURNOVER_SECONDS = 30
+# A node has written an entry's first hit within the window after this time.
+FIRST_WRITE_SECONDS = 3
 
 
 def evictor_among(sidecars):
@@ -125,12 +127,27 @@ class AQuickTurnover(Limited):
         self.expect_it_stays()
         self.expect_doctor(0)
 
-    def test_hits_at_another_member_outlast_restarts(self):
+    def start_members(self):
         cluster = Cluster(self.space, None, tls=False)
         for member in cluster.members.values():
             member.caches = self.policy(member.name)
         cluster.start()
-        other = self.start_both(list(cluster.members.values()))
+        return self.start_both(list(cluster.members.values()))
+
+    def test_hits_at_another_member_keep_it_when_the_cache_fills(self):
+        """Only the first of these hits is stored before the evictions, so the evictor has to ask the other member."""
+        other = self.start_members()
+        self.register(["used"], other)
+        self.hit("used", other)
+        time.sleep(FIRST_WRITE_SECONDS)
+        for key in names("k", self.COUNT - 1):
+            self.register([key])
+            self.hit("used", other)
+        self.expect_it_stays()
+        self.expect_doctor(0)
+
+    def test_hits_at_another_member_outlast_restarts(self):
+        other = self.start_members()
         self.fill()
         self.upload("k", lambda: self.hit("used", other))
         # The evictor remembers what the other has told it.
