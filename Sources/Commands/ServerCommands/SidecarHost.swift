@@ -21,7 +21,6 @@ struct SidecarHost {
   static let stopGrace = TimeAmount.seconds(2)
   /// The pause between two attempts to read from a store without a quorum.
   private static let retryDelay = Duration.milliseconds(500)
-  private static let hitPatience: Duration = .seconds(3)
   private static let ownerSocketMode: UInt16 = 0o600
 
   private let settings: NodeSettings.Sidecar
@@ -100,8 +99,7 @@ struct SidecarHost {
       for task in tasks { task.cancel() }
       await hooks?.stop()
       for task in tasks { await task.value }
-      // Without a quorum the stop must not wait, and only the order of use is lost.
-      _ = await within(SidecarHost.hitPatience) { [sidecar] in await sidecar.writeAllHits() }
+      await sidecar.writeAllHits()
     }
   }
 

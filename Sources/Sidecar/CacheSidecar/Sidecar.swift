@@ -181,7 +181,7 @@ package final class Sidecar: Sendable {
   }
 
   /// Stores the order of use, after the last hit before a stop.
-  package func writeAllHits() async { await hitWriter.write(isStopping: true) }
+  package func writeAllHits() async { await hitWriter.finish() }
 
   private func keepHouse() async {
     while let gate = context.clock.gate, let pause = caches.values.map(\.policy.housekeepingMilliseconds).min() {

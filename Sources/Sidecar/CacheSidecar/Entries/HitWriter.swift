@@ -10,11 +10,16 @@ import SidecarCore
 /// A write only renews a lease that is running, which costs a node little, and does not grow its store. It registers nothing,
 /// cancels no eviction, and is not counted as a use. On etcd a renewal writes the record, so nothing is written behind there.
 struct HitWriter: Sendable {
+  /// Without a quorum, a stop waits only so long. It then loses nothing but the order of use.
+  private static let stopPatience: Duration = .seconds(3)
+
   private let context: SidecarContext
+  private let logger: Logger
   private let failures: FailureLog
 
   init(_ context: SidecarContext, logger: Logger) {
     self.context = context
+    self.logger = logger
     failures = FailureLog(logger)
   }
 
@@ -32,6 +37,14 @@ struct HitWriter: Sendable {
     }
   }
 
+  /// Writes all hits, whatever their pauses.
+  func finish() async {
+    guard await within(Self.stopPatience, { await write(isStopping: true) }) == nil else { return }
+    logger.warning(
+      "the last minute's hits are not stored, because the cluster does not answer: a limit may delete their blobs early"
+    )
+  }
+
   /// The janitor of a folder has its own order of use.
   private static func needsWrites(_ cache: SidecarCache) -> Bool {
     let policy: CachePolicy = cache.policy
@@ -39,7 +52,7 @@ struct HitWriter: Sendable {
     return policy.hasLimitOnSpace && !isLeftToJanitor && policy.windowMilliseconds > SidecarClock.tickMilliseconds
   }
 
-  func write(isStopping: Bool) async {
+  private func write(isStopping: Bool) async {
     for cache in context.caches.values {
       let keys: [Bytes] = cache.takeUnwrittenHits(all: isStopping)
       do throws(SidecarStoreError) { try await renew(keys, in: cache) } catch {
