@@ -21,7 +21,8 @@ package struct ServerCalls: CalledServer {
   private static let idleMilliseconds: Int64 = 500
 
   private let socket: ServerSocket
-  private let events: WebClient
+  private let evictions: WebClient
+  private let engine: EngineConnections
   private let listings: WebClient
 
   package init(socketPath: String) {
@@ -33,14 +34,17 @@ package struct ServerCalls: CalledServer {
     limits.maxAnswerBytes = Self.maxAnswerBytes
     limits.idleTimeout = .milliseconds(Self.idleMilliseconds)
     limits.maxConnections = CallWindow.most
-    events = WebClient(.unix(path: socketPath), limits: limits)
+    evictions = WebClient(.unix(path: socketPath), limits: limits)
+    engine = EngineConnections { [limits] in WebClient(.unix(path: socketPath), limits: limits) }
   }
 
   package func look() async -> SocketLook { await BlockingThreads.run { socket.look() } }
 
   package func post(_ call: Call, onConnection: (@Sendable () async -> Void)?) async -> CallOutcome {
+    let client: WebClient = call.deletion == nil ? engine.take() : evictions
+    defer { if call.deletion == nil { engine.giveBack(client) } }
     do {
-      let answer = try await events.send(
+      let answer = try await client.send(
         "POST", call.path, headers: [("Content-Type", "application/json")], body: ByteBuffer(bytes: call.body),
         isIdempotent: false, onConnection: onConnection)
       return .answered(ServerAnswer(answer))
@@ -71,6 +75,31 @@ package struct ServerCalls: CalledServer {
     guard let answer = other.withLock({ $0 }) else { return ending }
     if (200..<300).contains(answer.status), let encoding = answer.encoding { return .compressed(encoding: encoding) }
     return .refused(ServerAnswer(answer))
+  }
+}
+
+/// Gives each call to a CI engine its connection, and keeps one only while no other call is open. A server with one worker serves
+/// one connection until it is closed, so a kept connection would hold up the calls that have begun beside it.
+private final class EngineConnections: Sendable {
+  private let make: @Sendable () -> WebClient
+  private let state: Mutex<(openCalls: Int, kept: WebClient?)> = Mutex((0, nil))
+
+  init(_ make: @escaping @Sendable () -> WebClient) { self.make = make }
+
+  func take() -> WebClient {
+    let kept: WebClient? = state.withLock { state in
+      state.openCalls += 1
+      return state.kept.take()
+    }
+    return kept ?? make()
+  }
+
+  /// A client that is not kept closes its connection.
+  func giveBack(_ client: WebClient) {
+    state.withLock { state in
+      state.openCalls -= 1
+      if state.openCalls == 0 { state.kept = client }
+    }
   }
 }
 

@@ -81,6 +81,17 @@ class Cancels(test_engine_callback.Site, unittest.TestCase):
         self.assertEqual(CALLS_AT_ONCE, max(counts))
         self.expect_doctor(0, "server.sock; nothing waits")
 
+    def test_an_engine_with_one_worker_that_keeps_its_connection_gets_a_burst_in_order(self):
+        self.start({"callback": self.address})
+        self.expect_subscribers(1)
+        pipelines = names("p", 100)
+        self.cancel(*pipelines)
+        server = self.serve(on_event=lambda _: time.sleep(0.01) or 204, has_one_worker=True)
+        server.keeps_connections = True
+        self.wait(lambda: len(server.calls) == len(pipelines), "the calls")
+        self.assertEqual(pipelines, [event["id"] for event in server.events("/pipeline-cancel")])
+        self.expect_doctor(0, "server.sock; nothing waits")
+
 
 if __name__ == "__main__":
     unittest.main()
