@@ -8,7 +8,7 @@ import TextFormats
 /// Measures the disk of a callback's `disk`.
 package final class ServerFolder: Sendable {
   package struct Space: Sendable {
-    /// Those of a server's own report.
+    /// The fields that a server would report itself.
     let fields: JSONValue
   }
 

@@ -123,7 +123,7 @@ struct CallbackStateTests {
     #expect(idle.openSequences == Array(1...16))
   }
 
-  @Test("A first failed try among successes is no fault, but the second is")
+  @Test("A first failed try among successes is not a fault, but the second is")
   func droppedCall() throws {
     var bench = try CallbackBench.ofCache()
     bench.evict(1...3)
@@ -137,7 +137,7 @@ struct CallbackStateTests {
     #expect(bench.state.report.calls?.code == .failingCall)
   }
 
-  @Test("A failed call that never comes again is no fault", arguments: [true, false])
+  @Test("A failed call that never comes again is not a fault", arguments: [true, false])
   func endedElsewhere(isBeforeAnswer: Bool) throws {
     var bench = try CallbackBench.ofCache()
     bench.evict(1...1)
