@@ -11,16 +11,18 @@ COUNT = 60
 LIMIT = f"size=high={COUNT * BLOB_BYTES};low={COUNT * BLOB_BYTES}"
 USED = names("used", 20)
 UNUSED = names("unused", COUNT - len(USED))
+# The store cannot tell a hit from the upload if it comes sooner.
+APART_SECONDS = 1.2
 
 
 class StoredHits(Limited):
-    def fill(self, policy=LIMIT):
+    def fill(self, policy=LIMIT, pause=APART_SECONDS / 2):
         """The blobs that will be used are the oldest. The limit has not evicted yet."""
         self.start(policy)
         self.register(USED)
-        time.sleep(TICK_SECONDS)
+        time.sleep(pause)
         self.register(UNUSED)
-        time.sleep(TICK_SECONDS)
+        time.sleep(pause)
 
     def hit_all(self, sidecar=None):
         self.assertEqual(200, (sidecar or self.node).call("POST", "/v1/caches/blobs/hits", USED)[0])
@@ -42,6 +44,12 @@ class StoredHits(Limited):
         self.assertEqual([], sorted(set(self.server.keys()) & set(USED)))
         self.expect_doctor(0)
 
+    def test_a_hit_right_after_the_upload_counts_also_after_its_write(self):
+        self.fill(pause=0.05)
+        self.hit_all()
+        self.wait_for_write()
+        self.expect_unused_go()
+
     def test_a_first_hit_outlasts_a_kill(self):
         self.fill()
         self.hit_all()
@@ -55,6 +63,7 @@ class StoredHits(Limited):
         self.register(USED)
         time.sleep(TICK_SECONDS)
         self.register([UNUSED[0]])
+        time.sleep(APART_SECONDS)
         self.hit_all()
         self.wait_for_write()
         time.sleep(TICK_SECONDS)

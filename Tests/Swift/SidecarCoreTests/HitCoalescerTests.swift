@@ -22,6 +22,15 @@ extension KeyMark: ExpressibleByStringLiteral {
     #expect(coalescer.hit("k", at: 101) == .renew(lease(issuedAt: 0), number: 0))
   }
 
+  @Test("A hit that is written behind stays in the memory")
+  func writtenHit() {
+    var coalescer = HitCoalescer(memoryMilliseconds: 100, now: 0)
+    coalescer.remember("k", lease(issuedAt: 0), at: 1)
+    #expect(coalescer.hit("k", at: 20) == .coalesced)
+    coalescer.noteWrittenHit("k", on: 1, issuedAt: 50)
+    #expect(coalescer.lastHit("k") == 51)
+  }
+
   @Test("Beside a limit, a renewal covers hits for a quarter of the victims' age, which grows until the next ones go")
   func quickTurnover() {
     var coalescer = HitCoalescer(memoryMilliseconds: 3_600_000, now: 0)

@@ -170,7 +170,12 @@ package struct HitCoalescer: Sendable {
     known.freshUntilMilliseconds = max(known.freshUntilMilliseconds, time)
     known.windowMilliseconds = known.freshUntilMilliseconds - time
     known.isWrittenBehind = true
-    if current[key] != nil { current.set(.renewed(known), for: key) } else { previous.set(.renewed(known), for: key) }
+    // The store takes a renewal in the second after a registration for that registration, so the memory keeps a hit.
+    func note(in table: inout RenewalTable) {
+      table.set(.renewed(known), for: key)
+      _ = table.hit(key, at: time + 1)
+    }
+    if current[key] != nil { note(in: &current) } else { note(in: &previous) }
   }
 
   /// Call this when the renewal requested by `hit` has ended, successfully or not. Returns its number.
