@@ -36,6 +36,7 @@ final class EngineWriter: Sendable {
     var committed: LogBase
     /// When to look for memory that is no longer needed; nil if there is none.
     var releaseStart: MonotonicTime?
+    var hasCommittedSinceRelease: Bool = false
     /// Large commits have taken memory that the threads have not given back yet.
     var isInBurst = false
     var stopped: (@Sendable () -> Void)?
@@ -153,6 +154,7 @@ final class EngineWriter: Sendable {
       progress.committed = LogBase(index: commit.appliedIndex, term: commit.appliedTerm)
       let end = MonotonicTime.now
       progress.schedule.noteCommit(from: start, to: end)
+      progress.hasCommittedSinceRelease = true
       progress.releaseStart = progress.releaseStart ?? end.advanced(byMilliseconds: Self.releaseMilliseconds)
       durations.observe(nanoseconds: end.nanoseconds - start.nanoseconds)
       if load.isBlocked { logger.warning("the state is stored again: the disk has free space") }
@@ -177,7 +179,10 @@ final class EngineWriter: Sendable {
   }
 
   private func releaseMemory(_ progress: inout Progress) {
-    let mayFindMore = load.uncommittedBytes >= Self.largeCommitBytes || engine.releaseMemory()
+    // Large commits are up to ten seconds apart, and only the next one shows whether the memory is still needed.
+    let hasCommitted: Bool = exchange(&progress.hasCommittedSinceRelease, with: false)
+    let awaitsCommit: Bool = progress.isInBurst && !hasCommitted && load.pending >= .changes
+    let mayFindMore = awaitsCommit || load.uncommittedBytes >= Self.largeCommitBytes || engine.releaseMemory()
     progress.releaseStart = mayFindMore ? MonotonicTime.now.advanced(byMilliseconds: Self.releaseMilliseconds) : nil
     let wasInBurst = exchange(&progress.isInBurst, with: mayFindMore)
     if wasInBurst, !mayFindMore { inbox.post(.burstEnded) }
