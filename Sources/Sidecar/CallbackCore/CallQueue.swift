@@ -123,10 +123,16 @@ struct CallQueue: Sendable {
   }
 
   private func next() -> (Call, Lane)? {
+    if let handedBack = first(in: .handedBack) { return handedBack }
+    if doRepeatedGoFirst { return first(in: .repeated) ?? first(in: .fresh) }
+    return first(in: .fresh) ?? first(in: .repeated)
+  }
+
+  private var doRepeatedGoFirst: Bool {
     // With a single place, the two lanes take turns.
-    let mayRepeat: Bool = window.size == 1 ? !wasLastRepeated : places.count { $0.isRepeated } < window.size / 2
-    return first(in: .handedBack) ?? (mayRepeat ? first(in: .repeated) : nil) ?? first(in: .fresh)
-      ?? first(in: .repeated)
+    if window.size == 1 { return !wasLastRepeated }
+    let repeatedPlaces: Int = places.count { $0.isRepeated }
+    return repeatedPlaces < window.size / 2
   }
 
   private func first(in lane: Lane) -> (Call, Lane)? {
