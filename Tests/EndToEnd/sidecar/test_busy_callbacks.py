@@ -66,10 +66,16 @@ class Cancels(test_engine_callback.Site, unittest.TestCase):
         self.cancel(*pipelines)
         running = set()
         counts = []
+        is_full = threading.Event()
 
         def take(event):
             running.add(event["id"])
             counts.append(len(running))
+            if len(running) >= CALLS_AT_ONCE:
+                is_full.set()
+            # An open call may still be connecting, so the last ones are seen together only if they wait for each other.
+            if len(running) > CALLS_AT_ONCE // 2:
+                is_full.wait(1)
             time.sleep(0.04)
             running.remove(event["id"])
             return 204
