@@ -99,7 +99,7 @@ struct SidecarHost {
       for task in tasks { task.cancel() }
       await hooks?.stop()
       for task in tasks { await task.value }
-      await sidecar.writeAllHits()
+      await sidecar.finish()
     }
   }
 

@@ -180,8 +180,12 @@ package final class Sidecar: Sendable {
     }
   }
 
-  /// Stores the order of use, after the last hit before a stop.
-  package func writeAllHits() async { await hitWriter.finish() }
+  /// Stores the order of use and the state of the hooks, after the last hit before a stop.
+  package func finish() async {
+    async let hits: Void = hitWriter.finish()
+    await hearing.finish()
+    await hits
+  }
 
   private func keepHouse() async {
     while let gate = context.clock.gate, let pause = caches.values.map(\.policy.housekeepingMilliseconds).min() {

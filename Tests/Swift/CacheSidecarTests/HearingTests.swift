@@ -56,6 +56,21 @@ import Testing
     #expect(try await fixture.record("old")?.state != .live)
   }
 
+  @Test("A sidecar that stops just after it has caught up does not stay deaf for the others")
+  func stopAfterCatchingUp() async throws {
+    let first = try await EntryFixture("c:ttl=1h")
+    await first.sidecar.hearing.look()
+    let second = try await EntryFixture("c:ttl=1h", node: first.node, hearer: "second")
+    second.sidecar.hearing.listen("c", source: "/cache", prefix: "/", kind: .folder, isBehind: true)
+    await second.sidecar.hearing.look()
+    try await pass(11_000, step: 11_000, first)
+    #expect(first.sidecar.hearing.knownState(of: "c") == .deaf)
+    second.sidecar.hearing.noteLog("c", source: "/cache", isBehind: false)
+    await second.sidecar.finish()
+    try await pass(11_000, step: 11_000, first)
+    #expect(first.sidecar.hearing.knownState(of: "c") == .hears)
+  }
+
   @Test("With when-deaf=evict, entries expire all the same")
   func whenDeafEvict() async throws {
     let fixture = try await EntryFixture("c:ttl=10s,window=1s,jitter=0,when-deaf=evict")

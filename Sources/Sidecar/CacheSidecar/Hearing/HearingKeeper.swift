@@ -50,6 +50,7 @@ package final class HearingKeeper: HookEars {
   /// The maximum age of the records on which a decision or the displayed state is based.
   private static let readingMilliseconds: Int64 = 1_000
   private static let idleReadingMilliseconds: Int64 = 10_000
+  private static let stopPatience: Duration = .seconds(1)
 
   let context: SidecarContext
   let name: String
@@ -251,6 +252,14 @@ package final class HearingKeeper: HookEars {
     guard context.clock.isAlone, !context.store.figures.isStateBlocked else { return }
     states.withLock { states in for cache in states.keys { states[cache]?.writtenAt = nil } }
     await look()
+  }
+
+  /// Called at an orderly stop. A record that still said "deaf" after the hooks have caught up would be a fault at the other
+  /// sidecars for minutes, also if this one came back under another name.
+  func finish() async {
+    let mayBeStale: Bool = states.withLock { $0.values.contains { $0.hasNews || $0.state?.record.isDeaf == true } }
+    guard mayBeStale, !context.clock.isAlone else { return }
+    _ = await within(Self.stopPatience) { await self.look() }
   }
 
   /// Runs one round. `run` does this every second.
