@@ -1,7 +1,7 @@
 import Primitives
 
 /// Decides when the engine commits next: soon enough to keep little in memory twice, and seldom enough that commits
-/// take at most a tenth of the time.
+/// take at most a fiftieth of the time, as long as they are short.
 package struct CommitSchedule {
   /// Kinds of changes that have been applied but not committed, least urgent first.
   package enum Pending: Int, Comparable {
@@ -20,8 +20,8 @@ package struct CommitSchedule {
   /// Each commit rewrites the paths to its leaves and the list of free pages, however little has changed. No answer waits for it.
   package static let restMilliseconds: Int64 = 1_000
   /// The pause is this factor times the last commit's duration, but at most `maxRestMilliseconds`, so that one slow
-  /// commit does not delay the next one for long.
-  package static let restFactor: Int64 = 9
+  /// commit does not delay the next one for long. Changes that wait together share the pages that they rewrite.
+  package static let restFactor: Int64 = 49
   package static let maxRestMilliseconds: Int64 = 10_000
   package static let clockOnlyMilliseconds: Int64 = 3_600_000
   package static let retryMilliseconds: Int64 = 1_000
