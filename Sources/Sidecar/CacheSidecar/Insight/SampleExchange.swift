@@ -16,6 +16,8 @@ final class SampleExchange: Sendable {
   /// The value in the store is behind by at most this part of the observed time, within these bounds.
   private static let lagShare: Int64 = 64
   private static let pauseMilliseconds: ClosedRange<Int64> = 1_000...3_600_000
+  /// Each write stays in the store's history until a compaction, so a large sample is written seldom.
+  private static let millisecondsPerUse: Int64 = 5
 
   private let context: SidecarContext
   private let written = Mutex<[String: Written]>([:])
@@ -26,11 +28,12 @@ final class SampleExchange: Sendable {
   func writeIfDue(_ cache: SidecarCache) async throws(SidecarStoreError) {
     let now = context.clock.monotonicMilliseconds()
     let coalesced = cache.unrecordedHitCount
-    let (newsCount, observed) = cache.insight.update { book, moment in
+    let (newsCount, observed, useCount) = cache.insight.update { book, moment in
       book.advance(to: moment, coalescedHits: coalesced)
-      return (book.newsCount, moment.wall - book.record.sample.begunAt)
+      return (book.newsCount, moment.wall - book.record.sample.begunAt, book.record.sample.useCount)
     }
-    let pause = min(max(observed / Self.lagShare, Self.pauseMilliseconds.lowerBound), Self.pauseMilliseconds.upperBound)
+    let lag: Int64 = max(observed / Self.lagShare, Int64(useCount) * Self.millisecondsPerUse)
+    let pause = min(max(lag, Self.pauseMilliseconds.lowerBound), Self.pauseMilliseconds.upperBound)
     let isDue = written.withLock { written in
       let last = written[cache.name] ?? Written(at: now - pause, newsCount: 0)
       guard newsCount != last.newsCount, now - last.at >= pause else { return false }

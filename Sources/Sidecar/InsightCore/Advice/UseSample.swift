@@ -107,6 +107,8 @@ package struct UseSample: Hashable, Sendable {
     if !isWrite { countHits(1, by: 0, at: time) }
   }
 
+  package var useCount: Int { uses.count }
+
   /// Nil if the sample is empty.
   package var lastUseAt: Int64? { uses.lazy.map(\.at).max() }
 
