@@ -26,6 +26,17 @@ import Testing
     #expect(bench.written(atSecond: 61).isEmpty)
   }
 
+  @Test("Beyond the limit, a hit is not written until other entries have come to rest")
+  func limit() {
+    var bench = Bench()
+    for number in 0..<65_536 { bench.hit("\(number)") }
+    bench.hit("further")
+    #expect(bench.written(atSecond: 0).count == 65_536)
+    #expect(bench.written(atSecond: 60).isEmpty)
+    bench.hit("further")
+    #expect(bench.written(atSecond: 61) == ["further"])
+  }
+
   @Test("An entry without a hit in its pause is forgotten, so its next hit is a first one")
   func quietEntry() {
     var bench = Bench()

@@ -31,6 +31,8 @@ extension SidecarContext {
     let share = cache.share
     var (live, others): ([(EntryName, EntryRecord)], [(Bytes, EntryRecord)]) = ([], [])
     var leases: [MarkerLease] = []
+    live.reserveCapacity(records.count)
+    leases.reserveCapacity(records.count)
     for stored in records {
       guard let entry = layout.entry(of: stored.key), let (record, marker) = try? EntryRecord.decode(stored.value)
       else {
@@ -45,7 +47,7 @@ extension SidecarContext {
       live.append((entry, record))
       leases.append(MarkerLease(marker: stored.lease == 0 ? nil : marker, lease: stored.lease))
     }
-    try await addMarkers(to: &leases, of: live.map(\.0))
+    try await addMarkers(to: &leases, of: { live[$0].0 })
     let times = try await store.timeLeft(leases)
     for (key, record) in others { evicting(key, record) }
     for (index, (entry, var record)) in live.enumerated() {
@@ -60,17 +62,17 @@ extension SidecarContext {
     }
   }
 
-  /// Reads the markers of entries whose records have no lease. `names` are in the order of their keys, so the markers are
+  /// Reads the markers of entries whose records have no lease. The entries are in the order of their keys, so the markers are
   /// one range, which costs etcd half as much as single keys.
-  private func addMarkers(to leases: inout [MarkerLease], of names: [EntryName]) async throws(SidecarStoreError) {
+  private func addMarkers(to leases: inout [MarkerLease], of name: (Int) -> EntryName) async throws(SidecarStoreError) {
     let places = leases.indices.filter { leases[$0].lease == 0 }
     guard let first = places.first, let last = places.last else { return }
     var markers: [Bytes: KeyRecord] = [:]
-    let range = KeyRange.halfOpen(start: layout.marker(names[first]), end: layout.marker(names[last]).successor)
+    let range = KeyRange.halfOpen(start: layout.marker(name(first)), end: layout.marker(name(last)).successor)
     var pages = StorePages(range, of: store, limit: places.count)
     while let page = try await pages.next() { for stored in page { markers[stored.key] = stored } }
     for place in places {
-      guard let stored = markers[layout.marker(names[place])] else { continue }
+      guard let stored = markers[layout.marker(name(place))] else { continue }
       leases[place] = MarkerLease(marker: try? EntryMarker(decoding: stored.value), lease: stored.lease)
     }
   }
