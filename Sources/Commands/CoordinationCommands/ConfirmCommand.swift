@@ -42,7 +42,8 @@ package struct ConfirmCommand: AsyncParsableCommand {
       discussion: """
         The exit code is 0 if it is approved, 6 if it is rejected, and 7 if it times out. If the confirmation is open \
         already, the command waits for it, too. An approval from before the command does not count, so give each \
-        question a new ID.
+        question a new ID. When the last command that waits gets SIGTERM or SIGINT, the confirmation is rejected, and its \
+        ID is free again. One that was opened over HTTP stays.
         """)
 
     @OptionGroup var options: EngineOptions
@@ -73,7 +74,10 @@ package struct ConfirmCommand: AsyncParsableCommand {
       let question = ConfirmationQuestion(
         id: id, timeout: try TenureArguments.duration(timeout, "timeout"), note: note, pipeline: pipeline,
         surroundingPipeline: surrounding)
-      let outcome = try await question.outcome(options.connection, isQuiet: options.json)
+      let stop: StopRequest = try StopRequest()
+      guard let outcome = try await question.outcome(options.connection, isQuiet: options.json, stop) else {
+        WrappedCommand.exit(like: stop.endOfWait)
+      }
       ConfirmCommand.show(outcome, options)
       switch outcome.word("state") {
       case "approved": return

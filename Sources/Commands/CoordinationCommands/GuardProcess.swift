@@ -10,8 +10,8 @@ import Primitives
 ///
 /// It has one thread. So when it learns that a signal to the group has ended the command, its own handler has run.
 package struct GuardProcess {
-  /// The first argument: `guard PURPOSE DESCRIPTOR,… NAME=VALUE… -- COMMAND…`. The first descriptor has the orders, and
-  /// the others are for the command. A name without a value is unset.
+  /// The first argument: `guard PURPOSE DESCRIPTOR,… KILL-AFTER NAME=VALUE… -- COMMAND…`. The first descriptor has the
+  /// orders, and the others are for the command. The time is in milliseconds. A name without a value is unset.
   static let word = "guard"
   private static let maxOrderBytes = 4_096
   private static let probeIntervalMilliseconds: Int32 = 1_000
@@ -48,13 +48,15 @@ package struct GuardProcess {
   private init(_ words: [String]) throws(CommandFailure) {
     let descriptors = words.dropFirst().first?.split(separator: ",").compactMap { Int32($0) } ?? []
     guard let orders = descriptors.first, let purpose = CommandGuard.Purpose(rawValue: words[0]),
+      let killAfter = words.dropFirst(2).first.flatMap({ Int32($0) }),
       fcntl(orders, F_SETFD, FD_CLOEXEC) == 0, !Invocation.wrappedWords.isEmpty
     else { throw CommandFailure("only `leasehold lock` and its like start a guard", code: .usage) }
     self.orders = orders
     _ = fcntl(orders, F_SETFL, O_NONBLOCK)
     for descriptor in try InheritedDescriptors.list() where !descriptors.contains(descriptor) { close(descriptor) }
-    for variable in words.dropFirst(2) { putenv(strdup(variable)) }
-    core = CommandGuard(purpose, ignoring: Set(SignalPipe.stopping.filter(Invocation.ignores).map(Signal.init)))
+    for variable in words.dropFirst(3) { putenv(strdup(variable)) }
+    let ignored: Set<Signal> = Set(SignalPipe.stopping.filter(Invocation.ignores).map(Signal.init))
+    core = CommandGuard(purpose, ignoring: ignored, killAfterMilliseconds: killAfter)
     leasehold_signal_at_parent_death(0)
     leasehold_name_thread(Descendants.guardName)
     // If `pkill -f NAME` matched the guard, it would look like a signal to all processes.

@@ -13,10 +13,14 @@ final class GuardedRun: Sendable {
   private let guardID: pid_t
   private let startTime = BootClock.now
   private let orders: Int32
+  private let killAfterMilliseconds: Int32
 
   /// Starts the guard, and passes signals on to it. The command itself starts with the order `free` or `until`.
-  init(_ purpose: CommandGuard.Purpose, environment: [String: String] = [:], _ stop: StopRequest) throws(CommandFailure)
-  {
+  init(
+    _ purpose: CommandGuard.Purpose, environment: [String: String] = [:], killAfter: Duration? = nil,
+    _ stop: StopRequest
+  ) throws(CommandFailure) {
+    killAfterMilliseconds = killAfter.map { Int32($0 / .milliseconds(1)) } ?? CommandGuard.graceMilliseconds
     let ends = try ChildProcess.pipe()
     defer { close(ends.read) }
     orders = ends.write
@@ -25,7 +29,7 @@ final class GuardedRun: Sendable {
     _ = fcntl(ends.read, F_SETFD, 0)
     let descriptors = ([ends.read] + stop.callerDescriptors).map { String($0) }.joined(separator: ",")
     // `pkill -f leasehold` must not match the guard, or it would look like a signal to the whole group.
-    var words = ["/proc/self/exe", GuardProcess.word, purpose.rawValue, descriptors]
+    var words = ["/proc/self/exe", GuardProcess.word, purpose.rawValue, descriptors, String(killAfterMilliseconds)]
     words += environment.map { "\($0.key)=\($0.value)" }
     // The command reports to systemd in place of this process, but has another ID. Without this variable, systemd's
     // watchdog is meant for any process.
@@ -47,6 +51,8 @@ final class GuardedRun: Sendable {
     _ = write(orders, bytes, bytes.count)
   }
 
+  func stopCommand() { send(.stop(graceMilliseconds: killAfterMilliseconds)) }
+
   /// Waits for the guard's end, and returns the command's exit code or `CommandGuard.stoppedCode`. Call this only once.
   func untilEnd() async -> Int32 {
     var thread: DedicatedThread?
@@ -63,10 +69,10 @@ final class GuardedRun: Sendable {
 
   /// The guard stops the command if it is alive. Otherwise, this process has inherited the rest, and kills it.
   private func endWithoutWitness() {
-    send(.stop(graceMilliseconds: CommandGuard.graceMilliseconds))
+    stopCommand()
     // A pipe reports an error when its last reader has ended.
     var pipeEnd = pollfd(fd: orders, events: 0, revents: 0)
-    while poll(&pipeEnd, 1, CommandGuard.graceMilliseconds) < 0, errno == EINTR {}
+    while poll(&pipeEnd, 1, killAfterMilliseconds) < 0, errno == EINTR {}
     var rounds = KillRounds()
     while case let left = orphans(), !left.isEmpty {
       var actions: [CommandGuard.Action] = []

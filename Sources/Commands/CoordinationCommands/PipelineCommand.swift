@@ -1,5 +1,6 @@
 import ArgumentParser
 import CommandSupport
+import CoordinationCore
 import LeaseholdNodeAccess
 import TextFormats
 
@@ -21,8 +22,8 @@ package struct PipelineCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
       commandName: "run", abstract: "Run a command, and stop it when its pipeline is cancelled.",
       discussion: """
-        At a cancel, the command and all that it has started get SIGTERM, and SIGKILL ten seconds later. That includes \
-        daemons. SIGINT, SIGQUIT and SIGTERM are passed on to them, with the same ten seconds. They are also stopped \
+        At a cancel, the command and all that it has started get SIGTERM, and SIGKILL after --kill-after. That includes \
+        daemons. SIGINT, SIGQUIT and SIGTERM are passed on to them, with the same time. They are also stopped \
         if this process dies. The command does not start if the pipeline is cancelled already. It finds the ID in \
         $LEASEHOLD_PIPELINE.
         The exit code is that of the command. It is 130 after Ctrl-C, 143 after a cancel or another signal that stops \
@@ -32,10 +33,14 @@ package struct PipelineCommand: AsyncParsableCommand {
     @OptionGroup var connection: APIOptions
     @Flag(help: "Print the cancel as JSON, on standard error.")
     var json = false
+    @Option(help: ArgumentHelp("How long the command may take to stop before it gets SIGKILL.", valueName: "duration"))
+    var killAfter: String = Duration.milliseconds(CommandGuard.graceMilliseconds).settingText
     @Argument(help: "The pipeline's ID. Give a re-run a new one.")
     var id: String
     @Argument(parsing: .postTerminator, help: "The command, after --.")
     var command: [String] = []
+
+    private static let killTimes: ClosedRange<Duration> = .milliseconds(1) ... .seconds(86_400)
 
     package init() {}
 
@@ -45,7 +50,11 @@ package struct PipelineCommand: AsyncParsableCommand {
 
     package func run() async throws {
       LiteralName.pipeline.check(id)
-      WrappedCommand.exit(like: try await PipelineRun(id: id, showsJSON: json).run(connection))
+      let time: Duration = try TenureArguments.duration(killAfter, "kill-after")
+      guard Self.killTimes.contains(time) else {
+        throw CommandFailure("--kill-after '\(killAfter)' is not valid: give a time from 1ms to 1d", code: .usage)
+      }
+      WrappedCommand.exit(like: try await PipelineRun(id: id, showsJSON: json, killAfter: time).run(connection))
     }
   }
 

@@ -14,6 +14,7 @@ struct PipelineRun: Sendable {
 
   let id: String
   let showsJSON: Bool
+  let killAfter: Duration
 
   private var path: String { PipelineCommand.path(of: id) }
 
@@ -32,11 +33,11 @@ struct PipelineRun: Sendable {
     let notice = OutageNotice("cannot ask whether \(id) is cancelled", recovery: "the sidecar answers again")
     guard let calls = try await stop.interrupting({ try await sidecarUnlessCancelled(connection, notice) }) ?? nil
     else { return Self.stoppedCode }
-    let run = try GuardedRun(.job, environment: [Self.variable: id], stop)
+    let run = try GuardedRun(.job, environment: [Self.variable: id], killAfter: killAfter, stop)
     run.send(.free)
     let watching = Task {
       try await untilCancelled(calls, notice)
-      run.send(.stop(graceMilliseconds: CommandGuard.graceMilliseconds))
+      run.stopCommand()
     }
     let code = await run.untilEnd()
     watching.cancel()

@@ -113,7 +113,7 @@ class Approvals(unittest.TestCase):
         name = "feature/log in#41"
         jobs = [self.start(f"leasehold pipeline run '{name}' -- sleep 600", machine, "") for machine in ("builder", "m2", "m3")]
         waiting = f"/v1/pipelines/{quote(name, safe='')}/waiting"
-        all_jobs = {"id": name, "cancelled": False, "jobs": 3, "confirmations": 0, "complete": True}
+        all_jobs = {"id": name, "cancelled": False, "jobs": 3, "confirmations": 0, "complete": True, "engines": []}
         wait_until(lambda: self.fleet.call("m1", "GET", waiting)[1] == all_jobs, "the three jobs")
         for wrong in ("feature/log*", "feature/", "faeture/log in#41"):
             done = self.command(f"pipeline cancel '{wrong}'")

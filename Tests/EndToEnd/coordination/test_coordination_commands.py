@@ -399,7 +399,7 @@ class Guard(unittest.TestCase):
         self.addCleanup(self.end_orders)
         for order in orders:
             self.order(order)
-        words = " ".join([leasehold(), "guard", "server", "3", "--", "sh", "-c", f'"{script}"'])
+        words = " ".join([leasehold(), "guard", "server", "3", "10000", "--", "sh", "-c", f'"{script}"'])
         child = spawn(["bash", "-c", f"exec {words} 3<&{reading}"], self.space / "log", pass_fds=(reading,))
         os.close(reading)
         self.addCleanup(lambda: child.poll() is None and (child.kill(), child.wait()))

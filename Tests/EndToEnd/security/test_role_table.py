@@ -43,6 +43,8 @@ ALLOWED = {
     "DELETE /v1/pipelines/{id}": "engine",
     "GET /v1/pipelines": ALL,
     "PUT /v1/confirmations/{id}": "engine worker",
+    "POST /v1/confirmations/{id}/stay": "engine worker",
+    "POST /v1/confirmations/{id}/leave": "engine worker",
     "GET /v1/confirmations/{id}": ALL,
     "DELETE /v1/confirmations/{id}": "engine",
     "GET /v1/confirmations": ALL,
@@ -117,6 +119,14 @@ class RoleTable(unittest.TestCase):
     def test_a_worker_registers_only_under_its_own_name(self):
         for request in OWN_NAME | OTHER_NAMES:
             self.assertEqual([request in OWN_NAME] * 2, self.is_allowed("worker", *request.split()), request)
+
+    def test_a_worker_that_leaves_ends_only_a_question_that_it_has_opened(self):
+        for opener, state in (("engine", "open"), ("worker", "rejected")):
+            path = f"/v1/confirmations/by-{opener}"
+            self.assertEqual(201, self.fleet.call(opener, "PUT", path, {"timeout": "1h", "asker": "first"})[0])
+            self.assertEqual(200, self.fleet.call("worker", "PUT", path, {"timeout": "1h", "asker": "second"})[0])
+            self.assertEqual("open", self.fleet.call(opener, "POST", f"{path}/leave", {"asker": "first"})[1]["state"])
+            self.assertEqual(state, self.fleet.call("worker", "POST", f"{path}/leave", {"asker": "second"})[1]["state"])
 
     def test_a_worker_cannot_end_or_change_the_question_of_another(self):
         path = "/v1/confirmations/theirs"

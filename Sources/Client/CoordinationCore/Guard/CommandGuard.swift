@@ -85,7 +85,7 @@ package struct CommandGuard: Sendable {
 
   /// The exit code if the guard has stopped the command.
   package static let stoppedCode: Int32 = 75
-  /// The time between a request to stop and SIGKILL.
+  /// The usual time between a request to stop and SIGKILL.
   package static let graceMilliseconds: Int32 = 10_000
   /// The longest wait for processes that have outlived the command.
   package static let leftoverMilliseconds: Int64 = 300_000
@@ -94,6 +94,8 @@ package struct CommandGuard: Sendable {
   private static let never = MonotonicTime(nanoseconds: .max)
 
   private let purpose: Purpose
+  /// The time between a request to stop and SIGKILL.
+  private let killAfterMilliseconds: Int64
   /// The signals that can stop the command, without those that the caller has set to be ignored.
   private let stoppingSignals: Set<Signal>
   private var command = Command.forbidden
@@ -109,8 +111,9 @@ package struct CommandGuard: Sendable {
   private var lookAt = never
   private var namingAt = never
 
-  package init(_ purpose: Purpose, ignoring ignored: Set<Signal>) {
+  package init(_ purpose: Purpose, ignoring ignored: Set<Signal>, killAfterMilliseconds: Int32 = graceMilliseconds) {
     self.purpose = purpose
+    self.killAfterMilliseconds = Int64(killAfterMilliseconds)
     stoppingSignals = Signal.requests.union([.hangup]).subtracting(ignored)
   }
 
@@ -154,7 +157,7 @@ package struct CommandGuard: Sendable {
       if case .ended = command { lookAt = now }
     case .wrapperEnded:
       output.append(.say(.wrapperEnded))
-      stop(killAt: Self.graceEnd(after: now), at: now)
+      stop(killAt: killTime(after: now), at: now)
     case .takeover(let handover, let code): takeOver(handover, code: code, at: now, &output)
     case .deadline(let descendants): decide(descendants, at: now, &output)
     }
@@ -202,7 +205,7 @@ package struct CommandGuard: Sendable {
     codeAfterStop = code
     lease.killAt = handover.killAt
     if handover.askedAt != Self.never { state = .asked(at: handover.askedAt, killAt: handover.killAt) }
-    stop(killAt: Self.graceEnd(after: now), at: now)
+    stop(killAt: killTime(after: now), at: now)
   }
 
   private mutating func stop(killAt wanted: MonotonicTime, at now: MonotonicTime) {
@@ -212,12 +215,16 @@ package struct CommandGuard: Sendable {
     switch state {
     case .undisturbed, .hungUp: state = .ordered(killAt: killAt)
     // Many tools take a second signal during their clean-up as the order to abort it.
-    case .asked(let time, let earlier) where now <= Self.graceEnd(after: time):
+    case .asked(let time, let earlier) where now <= killTime(after: time):
       state = .stopping(killAt: min(killAt, earlier))
     case .asked(_, let earlier), .ordered(let earlier): state = .ordered(killAt: min(killAt, earlier))
     case .stopping(let earlier): state = .stopping(killAt: min(killAt, earlier))
     case .killing, .over: break
     }
+  }
+
+  private func killTime(after request: MonotonicTime) -> MonotonicTime {
+    request.advanced(byMilliseconds: killAfterMilliseconds)
   }
 
   private static func graceEnd(after time: MonotonicTime) -> MonotonicTime {
@@ -276,7 +283,7 @@ package struct CommandGuard: Sendable {
   ) {
     switch state {
     case .undisturbed, .hungUp:
-      state = .asked(at: now, killAt: purpose == .job ? Self.graceEnd(after: now) : Self.never)
+      state = .asked(at: now, killAt: purpose == .job ? killTime(after: now) : Self.never)
     case .asked(_, var killAt):
       // The background jobs of a script ignore Ctrl-C. A person who repeats it does not want to wait for minutes.
       if arrival.signal == .interrupt, case .ended = command { killAt = min(killAt, Self.graceEnd(after: now)) }
@@ -318,7 +325,7 @@ package struct CommandGuard: Sendable {
       ask(by: arrival, descendants, at: now, &output)
     }
     guard case .asked(let time, let killAt) = state else { return }
-    let latest = max(time, endedAt).advanced(byMilliseconds: Self.leftoverMilliseconds)
+    let latest = max(time, endedAt).advanced(byMilliseconds: max(Self.leftoverMilliseconds, killAfterMilliseconds))
     state = .asked(at: time, killAt: min(killAt, latest))
   }
 

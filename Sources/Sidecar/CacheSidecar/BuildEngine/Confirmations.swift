@@ -31,16 +31,23 @@ package final class Confirmations: Sendable {
 
   /// - Parameter mayChange: otherwise a confirmation that is open keeps its timeout.
   package func open(
-    _ id: String, timeoutMilliseconds: Int64, pipeline: String? = nil, note: String? = nil, mayChange: Bool = true
+    _ id: String, timeoutMilliseconds: Int64, pipeline: String? = nil, note: String? = nil, mayChange: Bool = true,
+    asker: ConfirmationAsker? = nil
   ) async throws(SidecarStoreError) -> Opened {
     for _ in 0..<Self.maxRounds {
       let (stored, clock) = try await settle(id)
+      if stored.isAbandoned {
+        _ = try await remove(stored)
+        continue
+      }
       let kept = mayChange ? nil : stored.record?.timeoutMilliseconds
       let plan = planner.open(
-        stored, timeoutMilliseconds: kept ?? timeoutMilliseconds, pipeline: pipeline, note: note,
+        stored, timeoutMilliseconds: kept ?? timeoutMilliseconds, pipeline: pipeline, note: note, asker: asker,
         lease: context.leaseNumbers.next(), clock)
       switch plan {
-      case .known: return .known
+      case .known:
+        if let asker, try await !noteWaiting(of: asker, for: stored, at: clock.now) { continue }
+        return .known
       case .refused(let refusal): return .refused(refusal)
       case .change(let comparisons, let grant, let operations, let revokes):
         var transition = Transition(
@@ -53,6 +60,40 @@ package final class Confirmations: Sendable {
       }
     }
     throw Self.contention(id)
+  }
+
+  /// Tells that the asker still waits.
+  package func stay(_ asker: ConfirmationAsker, at id: String) async throws(SidecarStoreError) {
+    for _ in 0..<Self.maxRounds {
+      let (stored, clock) = try await settle(id)
+      if try await noteWaiting(of: asker, for: stored, at: clock.now) { return }
+    }
+    throw Self.contention(id)
+  }
+
+  /// Rejects the confirmation if this was its last asker. Of two that leave at once, at least one sees that the other has gone.
+  package func leave(_ asker: ConfirmationAsker, at id: String) async throws(SidecarStoreError) {
+    let key: Bytes = context.layout.asker(asker.name, of: id)
+    _ = try await context.store.commit([Transition(operations: [.delete(DeleteRequest(.single(key)))])])
+    for _ in 0..<Self.maxRounds {
+      let (stored, clock) = try await settle(id)
+      let others = try await context.store.all(.prefix(context.layout.askers(of: id)))
+      guard
+        let ending = planner.abandoning(
+          stored, by: asker, others: others.records, readAt: others.revision, at: clock.now)
+      else { return }
+      if try await journal.add(ending) != nil { return }
+    }
+    throw Self.contention(id)
+  }
+
+  /// Returns false if the confirmation has changed since it was read.
+  private func noteWaiting(of asker: ConfirmationAsker, for stored: StoredConfirmation, at now: StoreMoment)
+    async throws(SidecarStoreError) -> Bool
+  {
+    guard let change = planner.waiting(of: asker, for: stored, at: now) else { return true }
+    let transition: Transition = Transition(comparisons: change.comparisons, operations: change.operations)
+    return try await context.store.commit([transition])[0].revision != nil
   }
 
   package enum Resolved: Hashable, Sendable {
@@ -183,14 +224,14 @@ package final class Confirmations: Sendable {
   {
     let pairs = ids.flatMap { [context.layout.confirmation($0), context.layout.confirmationMarker($0)] }
     let extras = ids.flatMap { [context.layout.confirmationTerms($0), context.layout.decisionDetails($0)] }
-    let records = try await context.store.get(pairs + extras)
+    let records = try await context.store.get(pairs + extras + ids.map(context.layout.askedMark))
     var stored: [StoredConfirmation] = []
     for (index, id) in ids.enumerated() {
       do throws(DecodingFailure) {
         stored.append(
           try StoredConfirmation(
             id, record: records[2 * index], marker: records[2 * index + 1], terms: records[pairs.count + 2 * index],
-            details: records[pairs.count + 2 * index + 1]))
+            details: records[pairs.count + 2 * index + 1], askedMark: records[2 * pairs.count + index]))
       } catch {
         if let record = records[2 * index] { context.foreignValues.note(record) }
         if !skipsForeign { throw Self.unreadable(id, error) }
@@ -229,7 +270,7 @@ package final class Confirmations: Sendable {
     let layout = context.layout
     let records = try await context.store.all(.prefix(layout.allConfirmations), keysOnly: true)
     var ids = Set(records.records.compactMap { $0.name(behind: layout.allConfirmations) })
-    for prefix in [layout.allConfirmationTerms, layout.allDecisionDetails] {
+    for prefix in [layout.allConfirmationTerms, layout.allDecisionDetails, layout.allAskedMarks] {
       let extras = try await context.store.all(.prefix(prefix), keysOnly: true)
       ids.formUnion(extras.records.compactMap { $0.name(behind: prefix) })
     }

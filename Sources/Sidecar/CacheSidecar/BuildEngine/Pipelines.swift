@@ -1,3 +1,4 @@
+import DeliveryCore
 import Keyspace
 import Logging
 import Primitives
@@ -9,6 +10,7 @@ package final class Pipelines: Sendable {
   private let context: SidecarContext
   private let cancels: PipelineCancels
   private let confirmations: Confirmations
+  private let hub: EventHub
   private let logger: Logger
   let waits: RecordWaits
 
@@ -16,6 +18,7 @@ package final class Pipelines: Sendable {
 
   init(cancels: PipelineCancels, confirmations: Confirmations, hub: EventHub, logger: Logger) {
     context = hub.context
+    self.hub = hub
     self.cancels = cancels
     self.confirmations = confirmations
     waits = RecordWaits(below: hub.context.layout.allCancels, hub: hub)
@@ -67,6 +70,17 @@ package final class Pipelines: Sendable {
 
   package func openConfirmationCount(of id: String) async throws(SidecarStoreError) -> Int {
     try await context.store.all(.prefix(context.layout.links(to: id)), keysOnly: true).records.count
+  }
+
+  /// The names of the subscribers that get cancels. The kinds of one that is served elsewhere are not stored, so its name and
+  /// its scope have to tell.
+  package func engines() async -> [String] {
+    var names: [String] = []
+    for (name, record) in hub.directory.records {
+      let isOfOneCache: Bool = if case .cache = record.scope { true } else { false }
+      if await hub.kinds(of: name)?.contains(.pipelineCancel) ?? !isOfOneCache { names.append(name) }
+    }
+    return names.sorted()
   }
 
   /// The running sidecars at which calls may wait, without the attached ones.

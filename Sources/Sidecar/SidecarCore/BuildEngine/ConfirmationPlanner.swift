@@ -32,15 +32,15 @@ package struct ConfirmationPlanner: Sendable {
     case addition(JournalAddition)
   }
 
-  private let layout: StoreLayout
+  let layout: StoreLayout
 
   package init(layout: StoreLayout) { self.layout = layout }
 
   /// An open confirmation keeps its pipeline if `pipeline` is nil. It always keeps its note, which a person may have read.
   /// A request with another note is about another question, and is refused.
   package func open(
-    _ stored: StoredConfirmation, timeoutMilliseconds: Int64, pipeline: String?, note: String? = nil, lease: LeaseID,
-    _ clock: ConfirmationClock
+    _ stored: StoredConfirmation, timeoutMilliseconds: Int64, pipeline: String?, note: String? = nil,
+    asker: ConfirmationAsker? = nil, lease: LeaseID, _ clock: ConfirmationClock
   ) -> Opening {
     var record = ManualConfirmation(
       timeoutMilliseconds: timeoutMilliseconds, openedAtMilliseconds: clock.now.wallMilliseconds)
@@ -64,6 +64,7 @@ package struct ConfirmationPlanner: Sendable {
     if let pipeline = terms.pipeline {
       operations.append(.put(PutRequest(layout.link(stored.id, to: pipeline), Bytes())))
     }
+    if let asker { operations += joining(stored, as: asker, at: clock.now) }
     return .change(
       comparisons: guards(stored), grant: EntryLease(id: lease, ttlMilliseconds: timeoutMilliseconds),
       operations: operations, revokes: stored.lease == 0 ? [] : [stored.lease])
@@ -99,8 +100,12 @@ package struct ConfirmationPlanner: Sendable {
 
   /// Deletes all keys of a confirmation that is not open.
   package func removal(of stored: StoredConfirmation) -> (comparisons: [Comparison], operations: [Operation]) {
-    let keys = [layout.confirmation(stored.id), layout.confirmationTerms(stored.id), layout.decisionDetails(stored.id)]
-    return (guards(stored), keys.map { .delete(DeleteRequest(.single($0))) } + unlinking(stored))
+    let id: String = stored.id
+    let keys = [
+      layout.confirmation(id), layout.confirmationTerms(id), layout.decisionDetails(id), layout.askedMark(id),
+    ]
+    let ranges: [KeyRange] = keys.map { .single($0) } + [.prefix(layout.askers(of: id))]
+    return (guards(stored), ranges.map { .delete(DeleteRequest($0)) } + unlinking(stored))
   }
 
   private static func doubt(about stored: StoredConfirmation, _ clock: ConfirmationClock) -> Refusal? {
@@ -108,7 +113,7 @@ package struct ConfirmationPlanner: Sendable {
     return .wrongClock(errorMilliseconds: error)
   }
 
-  private func deciding(
+  func deciding(
     _ stored: StoredConfirmation, _ open: ManualConfirmation, _ decision: ConfirmationDecision, by: String,
     note: String, caller: String?, at now: StoreMoment
   ) -> JournalAddition {
@@ -144,7 +149,7 @@ package struct ConfirmationPlanner: Sendable {
     return [.delete(DeleteRequest(.single(layout.link(stored.id, to: pipeline))))]
   }
 
-  private func guards(_ stored: StoredConfirmation) -> [Comparison] {
+  func guards(_ stored: StoredConfirmation) -> [Comparison] {
     [
       .isAt(layout.confirmation(stored.id), revision: stored.recordRevision),
       .isAt(layout.confirmationMarker(stored.id), revision: stored.markerRevision),

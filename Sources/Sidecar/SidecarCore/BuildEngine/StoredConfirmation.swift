@@ -51,9 +51,12 @@ package struct StoredConfirmation: Hashable, Sendable {
   package var details: DecisionDetails?
   var terms: ConfirmationTerms?
   private var termsRevision: Int64 = 0
+  /// See `StoreLayout.askedMark`. Nil unless an asker has made this opening.
+  var askedMark: KeyRecord?
 
   package init(
-    _ id: String, record: KeyRecord?, marker: KeyRecord?, terms: KeyRecord?, details: KeyRecord? = nil
+    _ id: String, record: KeyRecord?, marker: KeyRecord?, terms: KeyRecord?, details: KeyRecord? = nil,
+    askedMark: KeyRecord? = nil
   ) throws(DecodingFailure) {
     self.id = id
     if let record {
@@ -74,9 +77,14 @@ package struct StoredConfirmation: Hashable, Sendable {
     if let details, details.modRevision == recordRevision {
       self.details = try DecisionDetails(decoding: details.value)
     }
+    // A sidecar up to 0.12 leaves that of an earlier opening behind.
+    if let askedMark, record != nil, askedMark.modRevision >= opening { self.askedMark = askedMark }
   }
 
   package var isOpen: Bool { record?.state == .open }
+
+  /// Its last asker has ended it, so its ID is free.
+  package var isAbandoned: Bool { !isOpen && askedMark?.modRevision == recordRevision }
 
   /// When the running timeout began; nil if a sidecar of 0.5 has set it.
   package var start: StoreMoment? { termsRevision == recordRevision ? terms?.start : nil }

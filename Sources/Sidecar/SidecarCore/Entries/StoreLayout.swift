@@ -21,6 +21,8 @@ import Primitives
 /// | `g/ID` | its marker while it is open: `EntryMarker` | its time-out |
 /// | `d/ID` | when its time-out began, and its pipeline: `ConfirmationTerms` | none |
 /// | `fd/ID` | its question, and the comment and the caller of its decision: `DecisionDetails` | none |
+/// | `fa/ID` | an asker has opened it: the name of that worker as text, or empty. Written again when its last asker ends it | none |
+/// | `fw/ID ASKER` | when this asker last waited, by the store's clock, in decimal milliseconds. A zero byte separates the two | none |
 /// | `l/PIPELINE ID` | empty: this open confirmation belongs to the pipeline. A zero byte separates the two | none |
 /// | `lo/LEASE16` | the worker to which a candidate for a lock belongs, as text | the candidate's |
 /// | `k/ID` | a cancelled pipeline: `PipelineCancel` | seven days |
@@ -155,6 +157,10 @@ package struct StoreLayout: Hashable, Sendable {
   package func confirmationMarker(_ id: String) -> Bytes { allConfirmationMarkers + Bytes(id) }
   package var allConfirmationTerms: Bytes { prefix + "d/" }
   package func confirmationTerms(_ id: String) -> Bytes { allConfirmationTerms + Bytes(id) }
+  package var allAskedMarks: Bytes { prefix + "fa/" }
+  package func askedMark(_ id: String) -> Bytes { allAskedMarks + Bytes(id) }
+  package func askers(of id: String) -> Bytes { prefix + "fw/" + Bytes(id) + Bytes([0]) }
+  package func asker(_ name: String, of id: String) -> Bytes { askers(of: id) + Bytes(name) }
   package var allDecisionDetails: Bytes { prefix + "fd/" }
   package func decisionDetails(_ id: String) -> Bytes { allDecisionDetails + Bytes(id) }
   package func lockOwner(_ lease: LeaseID) -> Bytes { prefix + "lo/" + Self.hex16(UInt64(bitPattern: lease)) }

@@ -9,6 +9,8 @@ import Wire
 struct ConfirmationsAPI: Sendable {
   static let all = "/v1/confirmations"
   private static let decisions: [String: ConfirmationDecision] = ["approve": .approved, "reject": .rejected]
+  private static let stay: String = "stay"
+  private static let leave: String = "leave"
 
   let confirmations: Confirmations
   let waits: RecordWaits
@@ -25,10 +27,12 @@ struct ConfirmationsAPI: Sendable {
   }
 
   private func handle(_ request: HTTPRequest, _ responder: any HTTPResponder) throws(EngineProblem) {
-    let target = try EngineTarget(request, actions: Array(Self.decisions.keys))
+    let target = try EngineTarget(request, actions: Array(Self.decisions.keys) + [Self.stay, Self.leave])
     let id = target.id
-    switch (target.action.flatMap { Self.decisions[$0] }, request.method) {
-    case (let decision?, "POST"): try resolve(id, decision, request, responder)
+    switch (target.action, request.method) {
+    case (let action?, "POST"):
+      if let decision = Self.decisions[action] { return try resolve(id, decision, request, responder) }
+      try follow(askerOf: id, leaves: action == Self.leave, request, responder)
     case (_?, _): EntriesAPI.refuseMethod(request, responder, allow: "POST")
     case (nil, "PUT"): try open(id, request, responder)
     case (nil, "DELETE"): remove(id, responder)
@@ -52,9 +56,10 @@ struct ConfirmationsAPI: Sendable {
     let warnings = note == given ? [] : ["the note is cut to \(EngineNotice.maxNoteBytes) bytes"]
     // A short timeout would end the confirmation of another machine.
     let mayChange = request.role?.kind != .worker
+    let asker: ConfirmationAsker? = try Self.asker(in: value, of: request)
     responder.answerFromStore { () async throws(SidecarStoreError) in
       let opened = try await confirmations.open(
-        id, timeoutMilliseconds: timeout, pipeline: pipeline, note: note, mayChange: mayChange)
+        id, timeoutMilliseconds: timeout, pipeline: pipeline, note: note, mayChange: mayChange, asker: asker)
       switch opened {
       case .new: return try await shown(id, status: 201).warning(of: warnings)
       case .changed, .known: return try await shown(id)
@@ -62,6 +67,33 @@ struct ConfirmationsAPI: Sendable {
         return Self.conflict(id, "is \(state.text) already: DELETE it first, or use another ID")
       case .refused(let refusal): return Self.problem(id, refusal)
       }
+    }
+  }
+
+  /// Whether the request only says that an asker stays or leaves, which a worker may do.
+  static func isOfAsker(_ request: HTTPRequest) -> Bool {
+    request.path.hasPrefix(all + "/") && (try? EngineTarget(request, actions: [stay, leave]))?.action != nil
+  }
+
+  private func follow(
+    askerOf id: String, leaves: Bool, _ request: HTTPRequest, _ responder: any HTTPResponder
+  ) throws(EngineProblem) {
+    guard let asker = try Self.asker(in: try? JSONValue(parsing: request.body.readableBytesView), of: request) else {
+      throw EngineProblem(field: "asker", detail: #"asker: send {"asker":"NAME"}, with the name that you gave to PUT"#)
+    }
+    responder.answerFromStore { () async throws(SidecarStoreError) in
+      try await leaves ? confirmations.leave(asker, at: id) : confirmations.stay(asker, at: id)
+      return try await shown(id)
+    }
+  }
+
+  private static func asker(in body: JSONValue?, of request: HTTPRequest) throws(EngineProblem) -> ConfirmationAsker? {
+    switch body?["asker"] {
+    case nil, .null?: return nil
+    case .text(let name)? where EngineNotice.isValidID(name) && name.utf8.count <= ConfirmationAsker.maxNameBytes:
+      return ConfirmationAsker(name: name, worker: request.role.flatMap { $0.kind == .worker ? $0.name : nil })
+    default:
+      throw EngineProblem(field: "asker", detail: "asker: write a text of 1 to \(ConfirmationAsker.maxNameBytes) bytes")
     }
   }
 

@@ -75,12 +75,14 @@ struct PipelinesAPI: Sendable {
       let sidecarCount = try await pipelines.sidecarCount()
       let callCounts = await otherMembers.waitingCallCounts(of: id) + [pipelines.waitingCallCount(of: id)]
       let jobCount: Int = callCounts.reduce(0, +)
+      let engines: [String] = await pipelines.engines()
       return .object { writer in
         writer.member("id", id)
         writer.member("cancelled", isCancelled)
         writer.member("jobs", jobCount)
         writer.member("confirmations", confirmationCount)
         writer.member("complete", callCounts.count >= sidecarCount)
+        writer.member("engines", texts: engines)
       }
     }
   }

@@ -58,11 +58,12 @@ enum APISchemas {
     ("Bucket", object("from:n? to:n? entries:i bytes:i")),
     ("Horizon", object("cache:s buckets:[Bucket beyond:Bucket pinned:Bucket")),
     ("Remark", object("by:s? note:s?")),
+    ("Asker", object("asker:s")),
     ("Cancelled", object("id:s seq:i")),
     ("Pipeline", object("id:s cancelled:b time:s? by:s? note:s?")),
-    ("PipelineWaiters", object("id:s cancelled:b jobs:i confirmations:i complete:b")),
+    ("PipelineWaiters", object("id:s cancelled:b jobs:i confirmations:i complete:b engines:[s?")),
     ("Pipelines", object("pipelines:[Pipeline next:s?")),
-    ("Opening", object("timeout:s pipeline:s? note:s?")),
+    ("Opening", object("timeout:s pipeline:s? note:s? asker:s?")),
     (
       "Confirmation",
       object(

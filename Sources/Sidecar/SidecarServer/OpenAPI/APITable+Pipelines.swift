@@ -90,6 +90,16 @@ extension APITable {
       [.json(200, "The page.", "Confirmations"), bad] + store,
       examples: [.init(target: "/v1/confirmations?limit=10", body: "", status: 200)]),
     APIOperation(
+      "POST", "/v1/confirmations/{id}/stay",
+      "Says that an asker still waits. Otherwise it counts as gone after a minute.",
+      jsonBody: "Asker", [.json(200, "The confirmation.", "Confirmation"), bad, unknown] + store,
+      examples: [.init(target: "/v1/confirmations/deploy-17/stay", body: #"{"asker":"k3x9"}"#, status: 200)]),
+    APIOperation(
+      "POST", "/v1/confirmations/{id}/leave",
+      "Says that an asker stops. The last one rejects a confirmation that an asker has opened, and so frees its ID.",
+      jsonBody: "Asker", [.json(200, "The confirmation.", "Confirmation"), bad, unknown] + store,
+      examples: [.init(target: "/v1/confirmations/deploy-17/leave", body: #"{"asker":"k3x9"}"#, status: 200)]),
+    APIOperation(
       "POST", "/v1/confirmations/{id}/approve", "Approves a confirmation that is still waiting for a decision.",
       jsonBody: "Remark",
       [
