@@ -16,11 +16,11 @@ package struct SettingsChange: Sendable, Equatable {
 
   package init(from current: [String: [String]], to next: [String: [String]], _ definitions: [SettingDefinition]) {
     result = current
-    // The sidecar's parts are started only if there is a cache at the start.
-    let hasCaches = current["cache"] != nil && next["cache"] != nil
+    // The sidecar's parts are started only if there is a cache at the start. They stay when the last cache has gone.
+    let hasCaches = current["cache"] != nil
     // An attached sidecar has the cluster's caches, and may name one only for its callback.
     let mayBeAttached = definitions.contains { $0.name == "endpoints" }
-    let hasCallback = (current["cache"] ?? next["cache"] ?? []).contains { Self.withoutCallback($0) != $0 }
+    let hasCallback = (next["cache"] ?? []).flatMap(Self.parts).contains { $0.hasPrefix("callback=") }
     let keepsSidecar = hasCaches || (mayBeAttached && hasCallback)
     let hasSidecars = [current, next].allSatisfy { values in
       mayBeAttached || ["cache", "sidecar-api", "sidecar-callback"].contains { values[$0] != nil }
@@ -31,7 +31,7 @@ package struct SettingsChange: Sendable, Equatable {
         compareCaches(current["cache"] ?? [], next["cache"] ?? [])
       } else if Self.meaning(current[name], definition) != Self.meaning(next[name], definition) {
         let isSidecar = name == "cache" || name.hasPrefix("sidecar-")
-        let hasItsPart = name == "sidecar-callback" ? hasSidecars : keepsSidecar || !isSidecar
+        let hasItsPart = keepsSidecar || !isSidecar || (name == "sidecar-callback" && hasSidecars)
         if Self.changeable.contains(name), hasItsPart {
           taken.append(name)
           result[name] = next[name]
@@ -44,28 +44,14 @@ package struct SettingsChange: Sendable, Equatable {
 
   package var isEmpty: Bool { taken.isEmpty && waiting.isEmpty }
 
-  /// Caches are added and get new policies. A removed one is served until the next start, but its callback ends at once.
   private mutating func compareCaches(_ current: [String], _ next: [String]) {
-    var removed: [String] = []
-    for flag in current where !next.contains(where: { Self.cacheName($0) == Self.cacheName(flag) }) {
-      let rest = Self.withoutCallback(flag)
-      if rest != flag { taken.append("cache \(Self.cacheName(flag))") }
-      removed.append(rest)
-    }
-    for flag in next where !current.contains(where: { Self.parts(ofCache: $0) == Self.parts(ofCache: flag) }) {
-      taken.append("cache \(Self.cacheName(flag))")
-    }
-    waiting += removed.map { "cache \(Self.cacheName($0))" }
-    result["cache"] = next + removed
+    let removed = current.filter { flag in !next.contains { Self.cacheName($0) == Self.cacheName(flag) } }
+    let changed = next.filter { flag in !current.contains { Self.parts(ofCache: $0) == Self.parts(ofCache: flag) } }
+    taken += (removed + changed).map { "cache \(Self.cacheName($0))" }
+    result["cache"] = next
   }
 
   private static func cacheName(_ flag: String) -> Substring { flag.prefix { $0 != ":" } }
-
-  private static func withoutCallback(_ flag: String) -> String {
-    let settings = parts(ofCache: flag).dropFirst()
-    let others = settings.filter { !$0.hasPrefix("callback=") }
-    return others.count == settings.count ? flag : "\(cacheName(flag)):\(others.joined(separator: ","))"
-  }
 
   /// The order of a policy's settings does not matter.
   private static func parts(ofCache flag: String) -> [Substring] {

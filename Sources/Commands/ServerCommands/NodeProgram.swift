@@ -223,7 +223,8 @@ package struct NodeProgram {
   ) -> Task<Void, Never> {
     process.reload(on: requests) { [logger] configuration in
       node.adjust(to: Self.configuration(of: configuration.settings))
-      guard let sidecar, let plan = configuration.plan else { return }
+      guard let sidecar else { return }
+      let plan: SidecarPlan = configuration.plan ?? SidecarPlan()
       try await sidecar.take(plan, logger: logger)
       status.report(plan)
     }

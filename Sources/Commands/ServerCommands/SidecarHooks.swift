@@ -57,19 +57,17 @@ final class SidecarHooks: Sendable {
     }
   }
 
-  /// Changes to the plan. Hooks of caches that it does not have stay as they are. Call it after the sidecar has taken
-  /// the plan's policies, and not concurrently.
+  /// Changes to the plan. Call it after the sidecar has taken the plan's policies, before it drops the other caches, and not
+  /// concurrently.
   func take(_ plan: SidecarPlan) async throws {
     let wanted = plan.policies.map { plan.mapping($0.name) }
-    let caches = Set(wanted.map(\.cache))
     let former = state.withLock { $0.mappings }
-    let kept = former.values.filter { !caches.contains($0.cache) }
-    try syslog?.use(kept + wanted, changed: wanted.filter { former[$0.cache] != $0 })
+    try syslog?.use(wanted, changed: wanted.filter { former[$0.cache] != $0 })
     webhook.use(wanted)
     let tails = tails(of: plan)
     let ended = state.withLock { state in
-      state.mappings = Dictionary(uniqueKeysWithValues: (kept + wanted).map { ($0.cache, $0) })
-      let ended = state.tails.filter { caches.contains($0.key.mapping.cache) && !tails.contains($0.key) }
+      state.mappings = Dictionary(uniqueKeysWithValues: wanted.map { ($0.cache, $0) })
+      let ended = state.tails.filter { !tails.contains($0.key) }
       for tail in ended.keys { state.tails[tail] = nil }
       return ended
     }

@@ -87,6 +87,7 @@ struct SidecarHost {
       await identity?.subscribeJanitors(of: plan, in: sidecar, logger: logger)
       await folders.take(plan)
       await callbacks?.take(plan.callbacks)
+      sidecar.dropCaches(except: Set(plan.policies.map(\.name)))
       compareSettings(logger)
     }
 

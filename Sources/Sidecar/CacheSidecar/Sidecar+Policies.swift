@@ -14,19 +14,37 @@ extension Sidecar {
         cache.startPolicy = policy
         await insight.remember(cache)
       } else {
-        let cache = SidecarCache(policy: policy, clock: context.clock)
+        let cache = caches.evenIfDropped(policy.name) ?? SidecarCache(policy: policy, clock: context.clock)
+        cache.startPolicy = policy
+        cache.take(CacheRules(policy: policy))
         try await hearing.open(cache)
         added[policy.name] = cache
       }
     }
     for cache in added.values { await insight.remember(cache) }
-    if !added.isEmpty { caches.add(added) }
+    let new: [String: SidecarCache] = added.filter { !$0.value.isDropped }
+    if !new.isEmpty { caches.add(new) }
+    for cache in added.values { cache.isDropped = false }
     context.clock.gate?.wake()
     try await rules.load()
     for cache in caches.values { cache.janitor?.wakeup.signal() }
     // `rules` only reports changed policies. A new cache may still have the policy with which it was created.
     if !added.isEmpty { roster.takePolicies() }
     try await takeBackEvictions()
+  }
+
+  /// Stops serving all other caches. Their entries, pins and overrides stay in the store, and no entry of them is evicted.
+  package func dropCaches(except names: Set<String>) {
+    let dropped: [SidecarCache] = caches.values.filter { !names.contains($0.name) }
+    guard !dropped.isEmpty else { return }
+    for cache in dropped {
+      cache.isDropped = true
+      cache.forgetAll()
+      cache.limitTrouble.withLock { $0 = LimitTrouble() }
+      metrics.setSizeAlarm(cache.name, false)
+    }
+    roster.takePolicies()
+    context.clock.gate?.wake()
   }
 
   /// Cancels the evictions that the present TTLs would not have caused.

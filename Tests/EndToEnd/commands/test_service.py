@@ -238,9 +238,9 @@ class Reload(unittest.TestCase):
             changed = re.search(r'the configuration was read again, and these changes are in force changed="(.*)"', said)[1]
             self.assertEqual(
                 set(changed.split(", ")),
-                {"cache a", "cache b", "cache new", "log-level", "quota-backend-bytes", "sidecar-strip"})
+                {"cache a", "cache b", "cache gone", "cache new", "log-level", "quota-backend-bytes", "sidecar-strip"})
             waiting = re.search(r'changed settings apply after a restart settings="(.*)"', said)[1]
-            self.assertEqual(set(waiting.split(", ")), {"name", "max-txn-ops", "cache gone"})
+            self.assertEqual(set(waiting.split(", ")), {"name", "max-txn-ops"})
             self.assertEqual(ready["STATUS"], "leads 1 member; serves a, b, new")
             self.assertEqual((self.policy("a")["ttl"], self.policy("new")["ttl"]), ("2h", "4h"))
             self.assertEqual(self.policy("b")["ttl"], "5h", "what the API has set stays")

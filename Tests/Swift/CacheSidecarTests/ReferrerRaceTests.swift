@@ -66,7 +66,7 @@ import Testing
     }
   }
 
-  @Test("Entries of a cache without a policy leave their leases, and references hold them until the next scan")
+  @Test("Entries of a cache without a policy leave their leases, and none of them is evicted")
   func unknownCache() async throws {
     let first = try await EntryFixture("c:ttl=10s,window=1s,jitter=0,refs=keep")
     _ = await first.register("blob")
@@ -83,6 +83,7 @@ import Testing
     #expect(try await second.journal().isEmpty)
     store.advance(milliseconds: 6_000)
     try await second.sidecar.scan()
-    #expect(try await second.journal().compactMap { $0.item.eviction(sequence: 1)?.entry.key } == ["action", "blob"])
+    #expect(try await records().map { $0.lease != 0 } == [false, false])
+    #expect(try await second.journal().isEmpty)
   }
 }

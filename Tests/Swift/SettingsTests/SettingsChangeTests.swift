@@ -35,16 +35,17 @@ import Testing
   func caches() {
     let old = ["cache": ["a:ttl=7d,window=1h", "b", "gone:ttl=1d"]]
     let change = change(old, ["cache": ["new", "b:ttl=1d", "a:window=1h,ttl=7d"], "sidecar-beat": ["5s"]])
-    #expect(change.taken == ["cache new", "cache b"])
-    #expect(change.waiting == ["cache gone", "sidecar-beat"])
-    #expect(change.result["cache"] == ["new", "b:ttl=1d", "a:window=1h,ttl=7d", "gone:ttl=1d"])
+    #expect(change.taken == ["cache gone", "cache new", "cache b"])
+    #expect(change.waiting == ["sidecar-beat"])
+    #expect(change.result["cache"] == ["new", "b:ttl=1d", "a:window=1h,ttl=7d"])
   }
 
-  @Test("The first and the last cache need a restart")
+  @Test("The first cache needs a restart, but the last one can go and come back")
   func firstCache() {
     let with = ["cache": ["a"], "sidecar-strip": ["/a/"]]
     #expect(change([:], with).waiting == ["cache", "sidecar-strip"])
-    #expect(change(with, [:]).waiting == ["cache", "sidecar-strip"])
+    #expect(change(with, [:]).taken == ["cache a", "sidecar-strip"])
+    #expect(change(change(with, [:]).result, with).taken == ["cache a", "sidecar-strip"])
     #expect(change(with, with.merging(["sidecar-strip": ["/b/"]]) { $1 }).taken == ["sidecar-strip"])
   }
 

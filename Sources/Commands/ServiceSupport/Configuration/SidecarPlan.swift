@@ -30,6 +30,18 @@ package struct SidecarPlan {
     var places: [String]
   }
 
+  /// For a running sidecar whose settings have gone.
+  package init() {
+    policies = []
+    stores = [:]
+    callbacks = CallbackPlan()
+    tails = []
+    contents = [:]
+    formats = [:]
+    stripped = [:]
+    shares = []
+  }
+
   /// `given` replaces the caches of the settings.
   init(_ settings: NodeSettings.Sidecar, caches given: [CacheSetup]? = nil) throws(Fault) {
     var policies: [CachePolicy] = []

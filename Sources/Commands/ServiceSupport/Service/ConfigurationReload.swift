@@ -78,7 +78,7 @@ struct ConfigurationReload<Settings: ServiceSettings>: Sendable {
   private func read() -> Result<Configuration<Settings>, Refusal> {
     do throws(SettingsError) {
       let raw = try inForce.read()
-      let faults = Configuration<Settings>.faults(in: raw)
+      let faults = raw.emptyFile.map { [$0] } ?? Configuration<Settings>.faults(in: raw)
       return faults.isEmpty ? .success(try Configuration(raw)) : .failure(Refusal(faults: faults))
     } catch {
       return .failure(Refusal(faults: [error]))

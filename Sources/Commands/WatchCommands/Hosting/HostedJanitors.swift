@@ -58,7 +58,7 @@ final class HostedJanitors: CacheJanitors {
   }
 
   func take(_ plan: SidecarPlan) async {
-    for cache in plan.policies.map(\.name) {
+    for cache in Set(plan.policies.map(\.name)).union(running.withLock { $0.keys }).sorted() {
       let former = running.withLock { $0[cache] }
       guard former?.store != plan.hostedStores[cache] else { continue }
       if let former {

@@ -2,7 +2,7 @@ import DeliveryCore
 import SidecarCore
 import Synchronization
 
-/// The caches by name. Caches are added while the sidecar runs and never removed, so a look-up needs no lock.
+/// The caches by name. Caches are added while the sidecar runs, and a dropped one is only hidden, so a look-up needs no lock.
 package final class CacheTable: Sendable, Sequence {
   /// The entries and bytes of all caches.
   let totals = Mutex(TotalsBook())
@@ -19,11 +19,15 @@ package final class CacheTable: Sendable, Sequence {
     if let rest = rest.load() { rest.add(caches) } else { _ = rest.storeIfNil(CacheTable(caches)) }
   }
 
-  package subscript(name: String) -> SidecarCache? { first[name] ?? rest.load()?[name] }
+  package subscript(name: String) -> SidecarCache? { evenIfDropped(name).flatMap { $0.isDropped ? nil : $0 } }
+
+  func evenIfDropped(_ name: String) -> SidecarCache? { first[name] ?? rest.load()?.evenIfDropped(name) }
 
   package var all: [String: SidecarCache] {
-    guard let rest = rest.load() else { return first }
-    return first.merging(rest.all) { known, _ in known }
+    let own: [String: SidecarCache] =
+      first.values.contains { $0.isDropped } ? first.filter { !$0.value.isDropped } : first
+    guard let rest = rest.load() else { return own }
+    return own.merging(rest.all) { known, _ in known }
   }
 
   package var count: Int { all.count }

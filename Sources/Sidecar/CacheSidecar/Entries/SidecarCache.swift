@@ -30,6 +30,7 @@ package final class SidecarCache: Sendable {
   private let currentRules: Mutex<CacheRules>
   private let otherUnrecordedHits = Atomic<UInt64>(0)
   private let isWritingHits: Atomic<Bool> = Atomic(false)
+  private let hasBeenDropped: Atomic<Bool> = Atomic(false)
   private let policyCount = Atomic<Int>(0)
   /// The number and the count of `share`, for each request without a lock; 0 without a share.
   private let packedShare: Atomic<UInt64>
@@ -91,6 +92,12 @@ package final class SidecarCache: Sendable {
     packedShare = Atomic(Self.packed(policy.share))
     let now = clock.monotonicMilliseconds()
     shards = (0..<Self.shardCount).map { _ in Shard(memoryMilliseconds: policy.memoryMilliseconds, now: now) }
+  }
+
+  /// The configuration no longer has it.
+  var isDropped: Bool {
+    get { hasBeenDropped.load(ordering: .acquiring) }
+    set { hasBeenDropped.store(newValue, ordering: .releasing) }
   }
 
   /// The policy in this sidecar's configuration. Settings changed through the API override it.

@@ -49,8 +49,8 @@ final class EvictionDecider: Sendable {
         try await expire(entries, name)
         continue
       }
-      // The others may stay, and would be in the way on their leases. A cache without a policy grants no leases, so
-      // what others refer to waits for the next scan.
+      // The others may stay, and would be in the way on their leases. Those of a cache that is not served wait
+      // for the scan after its return.
       if let cache { try await context.store.date(&entries, by: context.aging(of: cache)) }
       let now = context.clock.monotonicMilliseconds()
       try await ended(entries.map { EndedEntry($0.entry, at: $0.endedAtMilliseconds ?? now) })
@@ -125,7 +125,8 @@ final class EvictionDecider: Sendable {
     _ entries: consuming [StoredEntry], _ name: String, afresh: Bool
   ) async throws(SidecarStoreError) -> [EntryName] {
     guard entries.contains(where: \.isOver) else { return [] }
-    guard let cache = context.caches[name] else { return try await decide(entries, .age, name, nil).lost }
+    // Nobody reports the uses of a cache that is not served, and its pins are not known.
+    guard let cache = context.caches[name] else { return [] }
     let rules = cache.rules
     let (aging, heard) = try await hearing.aging(of: cache, afresh: afresh)
     try await context.store.date(&entries, by: aging)

@@ -24,6 +24,8 @@ final class Evictor: Sendable {
   private let turnovers: TurnoverWatch
   /// The shares of the caches at the last scan.
   private let scannedShares = Mutex<[String: KeyShare]>([:])
+  /// The caches at the last scan.
+  private let scannedCaches: Mutex<Set<String>> = Mutex([])
   /// The watch has reported all ended markers up to this revision. 0: entries may have ended unseen, so remembered
   /// leases are not valid.
   private let seenRevision = Mutex<Int64>(0)
@@ -101,7 +103,7 @@ final class Evictor: Sendable {
 
   private var shares: [String: KeyShare] { context.caches.all.compactMapValues(\.share) }
 
-  /// Waits an hour, or less if a policy requires it, a cache has another share, a queue has overflowed, or the counts of
+  /// Waits an hour, or less if a policy requires it, a cache is new or has another share, a queue has overflowed, or the counts of
   /// a cache are worn. If a compaction may have removed deletions that the watch has not read, it returns early, but not
   /// before ten minutes.
   private func waitForNextScan(isEvictor: Bool) async throws {
@@ -115,6 +117,7 @@ final class Evictor: Sendable {
       // While many entries go, a count says little and would only delay them.
       if !decider.isBehind, insight.wantsCount(after: now - begun) { return }
       if shares != scannedShares.withLock({ $0 }) { return }
+      if Set(context.caches.keys) != scannedCaches.withLock({ $0 }) { return }
       guard now - begun >= Self.minScanMilliseconds, now - looked >= Self.compactionLookMilliseconds else { continue }
       looked = now
       if try await context.store.mayHaveLostDeletes(since: seen) { return }
@@ -226,6 +229,7 @@ final class Evictor: Sendable {
     var departed: [String: Int] = [:]
     let shares = shares
     scannedShares.withLock { $0 = shares }
+    scannedCaches.withLock { $0 = Set(context.caches.keys) }
     while let records = try await pages.next() {
       let markers = try await markers(for: records, scan, at: revision)
       scan.add(records: records, markerKeys: markers.map(\.key))

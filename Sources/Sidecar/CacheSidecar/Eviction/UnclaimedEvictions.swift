@@ -44,8 +44,8 @@ final class UnclaimedEvictions: Sendable {
   func note(_ totals: [String: CacheTotals]) {
     let directory = committer.roster.directory
     var counts: [String: Int] = [:]
-    for (cache, totals) in totals where totals.evictingEntries > 0 && directory.waiters(for: .max, cache: cache).isEmpty
-    {
+    for (cache, totals) in totals where totals.evictingEntries > 0 && context.caches[cache] != nil {
+      guard directory.waiters(for: .max, cache: cache).isEmpty else { continue }
       counts[cache] = Int(totals.evictingEntries)
     }
     context.metrics.setUnclaimed(counts)

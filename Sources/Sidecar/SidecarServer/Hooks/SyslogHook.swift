@@ -70,7 +70,9 @@ package final class SyslogHook: Sendable {
   package func use(_ mappings: [HookMapping], changed: [HookMapping]) throws(Failure) {
     try Self.check(mappings, path, sidecar)
     for mapping in changed { listen(mapping) }
-    routes.withLock { $0 = (router: HookRouter(mappings), mappings: mappings) }
+    let former: [HookMapping] = routes.withLock { exchange(&$0, with: (HookRouter(mappings), mappings)).mappings }
+    let gone: Set<String> = Set(former.map(\.cache)).subtracting(mappings.map(\.cache))
+    for cache in gone { sidecar.ears.unlisten(cache, source: path) }
   }
 
   deinit { close(descriptor) }
