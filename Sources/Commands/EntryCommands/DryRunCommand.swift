@@ -52,7 +52,7 @@ package struct DryRunCommand: AsyncParsableCommand {
       print(
         """
         \(Figures.count(count, "entry")), \(size) are being evicted, and will be deleted as soon as a janitor \
-        processes them
+        or a callback processes them
         """)
     }
     if entries > 0 { options.emit(table) }

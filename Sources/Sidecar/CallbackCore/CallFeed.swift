@@ -8,6 +8,8 @@ package struct Round: Hashable, Sendable {
   package var adoptions: BlobListing.Adoptions?
   /// The disk is measured after the deletions that the round acknowledges.
   package var reportsDisk: Bool = false
+  /// The size of all blobs that the server has deleted for this callback, if it tells.
+  package var deletedBytes: Int64?
 }
 
 package enum RoundOutcome: Hashable, Sendable {

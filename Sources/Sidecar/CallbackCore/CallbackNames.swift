@@ -39,8 +39,8 @@ package struct CallbackNames: Hashable, Sendable {
 
   package var text: String { ([machine] + taken.sorted()).joined(separator: "\n") + "\n" }
 
-  package func name(ofEvictionsIn cache: String) -> String {
-    CallbackName(cache: cache, isForEngine: false, machine: machine).text
+  package func name(ofEvictionsIn cache: String, isDryRun: Bool = false) -> String {
+    CallbackName(cache: cache, isForEngine: false, isDryRun: isDryRun, machine: machine).text
   }
 
   /// One for each socket, which has the name of its first setting. The events under a name without a setting go to the first

@@ -25,7 +25,8 @@ package struct CallbackSettings: Hashable, Sendable {
       """
       The Unix socket on which the cache's server takes POST /evict, as unix:PATH. With \
       socket=unix:PATH;kinds=pipeline-cancel+confirm-timeout+confirm-resolved, the server also gets these events. \
-      With disk=FOLDER, the sidecar measures the free space of that folder's disk for size=free.
+      With disk=FOLDER, the sidecar measures the free space of that folder's disk for size=free. With \
+      dry-run=true beside it, the server gets no eviction.
       """)
   ]
   static let noticeKinds: [EventKind] = [.pipelineCancel, .confirmTimeout, .confirmResolved]
@@ -37,6 +38,8 @@ package struct CallbackSettings: Hashable, Sendable {
   package var diskPath: String?
   /// Another cache has the same socket, so each listed blob has to name its cache.
   package var sharesSocket = false
+  /// The server is asked for its list, but the evictions wait.
+  package var isDryRun: Bool = false
 
   /// Nil for `none`.
   package init?(_ text: String) throws(Problem) {

@@ -35,6 +35,9 @@ package struct CallbackState: Sendable {
   /// Nil for a CI engine.
   private var listing: BlobListing?
   private let measuresDisk: Bool
+  private let isDryRun: Bool
+  /// The sum of `ServerAnswer.deletedBytes`; nil until an answer has that.
+  private var deletedBytes: Int64?
   private var diskProblem: CallbackReport.Problem?
   /// A round has told the sidecar the size of the first list, or has stopped waiting for it.
   private var hasToldList: Bool = false
@@ -51,10 +54,12 @@ package struct CallbackState: Sendable {
       feeds = [CallFeed(name: name, isFormer: false)]
       listing = BlobListing(cache: cache, needsCache: settings.sharesSocket)
       measuresDisk = settings.diskPath != nil
+      isDryRun = settings.isDryRun
     case .engine(let engine):
       let names: [String] = [engine.name] + engine.allNames.subtracting([engine.name]).sorted()
       feeds = names.map { CallFeed(name: $0, isFormer: engine.formerNames.contains($0)) }
       measuresDisk = false
+      isDryRun = false
     }
     report = CallbackReport(socket: duty.socketPath)
   }
@@ -83,7 +88,7 @@ package struct CallbackState: Sendable {
     case .listing(let news): take(news, at: now, into: &actions)
     case .stopping: isStopping = true
     }
-    if mayCall { beginCalls(at: now, into: &actions) }
+    if mayCall, !isDryRun { beginCalls(at: now, into: &actions) }
     let mayList: Bool = mayCall && feeds[0].isOpen
     listing?.advance(mayAsk: mayList, isStopping: isStopping, at: now.milliseconds, into: &actions)
     for index in feeds.indices { beginRound(index, at: now, into: &actions) }
@@ -175,6 +180,9 @@ package struct CallbackState: Sendable {
     if outcome == .unanswered, queue.isFull { listing?.request() }
     guard let place = queue.vacate(ticket), !place.isVoid else { return }
     let result: CallResult = result(of: place, after: outcome)
+    if case .answered(let answer) = outcome, answer.isSuccess, let bytes = answer.deletedBytes {
+      deletedBytes = (deletedBytes ?? 0) + min(bytes, .max - (deletedBytes ?? 0))
+    }
     record.note(outcome, of: place.call.kind, since: place.begunAt, at: now)
     queue.window.note(outcome, rank: place.rank, took: now - place.begunAt)
     pace.note(outcome, took: now - place.begunAt, at: now)
@@ -231,6 +239,7 @@ package struct CallbackState: Sendable {
     }
     // A disk is reported only for a server that is there to delete, and only after the size of its list.
     round.reportsDisk = measuresDisk && hasToldList && socket?.isListening == true
+    round.deletedBytes = deletedBytes
     actions.append(.send(round, name: feeds[index].name))
   }
 

@@ -4,7 +4,11 @@ import DeliveryCore
 package struct ServerAnswer: Hashable, Sendable {
   package static let maxReadBytes = 1_024
 
+  /// In it, a server may tell the size of the blob that a call has deleted.
+  package static let deletedHeader: String = "Leasehold-Deleted"
+
   let status: Int
+  let deletedBytes: Int64?
   /// What follows the status in `text`.
   private var detail: String = ""
 
@@ -14,8 +18,9 @@ package struct ServerAnswer: Hashable, Sendable {
   var isSuccess: Bool { (200..<300).contains(status) }
   var isVeto: Bool { status == 409 }
 
-  package init(status: Int, location: String? = nil, body: some Collection<UInt8> = [UInt8]()) {
+  package init(status: Int, location: String? = nil, deleted: String? = nil, body: some Collection<UInt8> = [UInt8]()) {
     self.status = status
+    deletedBytes = deleted.flatMap { UInt64($0) }.map { Int64(clamping: $0) }
     if (300..<400).contains(status), let location {
       detail = " and a redirect to \(location.quotedStart), which is not followed"
     } else if !(200..<300).contains(status) {

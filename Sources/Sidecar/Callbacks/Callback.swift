@@ -117,7 +117,7 @@ package actor Callback {
   }
 
   private func send(_ round: Round, as name: String) async -> RoundOutcome {
-    let space: ServerFolder.Space? = round.reportsDisk ? await measureDisk() : nil
+    let space: ServerFolder.Space? = round.reportsDisk ? await measureDisk(deletedBytes: round.deletedBytes) : nil
     var receipt: Receipt = Receipt()
     do {
       if !round.ops.isEmpty || space != nil { receipt = try await site.link.send(round.ops, disk: space, as: name) }
@@ -135,8 +135,8 @@ package actor Callback {
     return .complete(receipt)
   }
 
-  private func measureDisk() async -> ServerFolder.Space? {
-    guard let measurement = await disk?.measure() else { return nil }
+  private func measureDisk(deletedBytes: Int64?) async -> ServerFolder.Space? {
+    guard let measurement = await disk?.measure(deletedBytes: deletedBytes) else { return nil }
     switch measurement {
     case .success(let space):
       step(.measured(nil))
@@ -158,8 +158,9 @@ package actor Callback {
   }
 
   /// All evictions wait for a name from its first subscription on. So a machine that has never had the server does not subscribe.
+  /// A dry run does, because its name keeps the limits from evicting.
   private func deservesEvents(after look: SocketLook) async -> Bool {
-    if look.isListening || cache == nil { return true }
+    if look.isListening || cache == nil || SubscriberRole(duty.name).isTrial { return true }
     do {
       _ = try await site.link.send([.callback(state.report)], disk: nil, as: duty.name)
       return true

@@ -59,17 +59,21 @@ package final class HostedCallbacks: Sendable {
     await endUpkeep()
     var names = await knownNames()
     let engines = names.engines(of: plan)
-    let duties: [CallbackState.Duty] =
-      plan.caches.map { .evictions(cache: $0.key, name: names.name(ofEvictionsIn: $0.key), $0.value) }
-      + engines.map { .engine($0) }
+    var duties: [CallbackState.Duty] = []
+    var ofEvictions: [String: String] = [:]
+    for (cache, settings) in plan.caches {
+      let name: String = names.name(ofEvictionsIn: cache, isDryRun: settings.isDryRun)
+      duties.append(.evictions(cache: cache, name: name, settings))
+      ofEvictions[CallbackName.short(in: cache)] = name
+    }
+    duties += engines.map { .engine($0) }
     await stop(except: duties)
-    let ofEvictions = plan.caches.keys.map { (CallbackName.short(in: $0), names.name(ofEvictionsIn: $0)) }
-    let wanted = Set(ofEvictions.map(\.1) + engines.flatMap(\.allNames))
+    let wanted = Set(ofEvictions.values + engines.flatMap(\.allNames))
     names.taken.formUnion(wanted)
     state.withLock { state in
       state.names = names
       state.wanted = wanted
-      state.fullNames = Dictionary(uniqueKeysWithValues: ofEvictions)
+      state.fullNames = ofEvictions
     }
     // A full disk needs its evictions most, so the callbacks start even if this fails.
     await storeNames()

@@ -111,6 +111,8 @@ extension WebAnswer {
 extension ServerAnswer {
   fileprivate init(_ answer: WebAnswer) {
     let body = answer.encoding == nil ? answer.body : ByteBuffer()
-    self.init(status: answer.status, location: answer.header("Location"), body: body.readableBytesView)
+    self.init(
+      status: answer.status, location: answer.header("Location"), deleted: answer.header(Self.deletedHeader),
+      body: body.readableBytesView)
   }
 }

@@ -27,7 +27,7 @@ package final class ServerFolder: Sendable {
   }
 
   /// Nil if the last measurement is recent, or still hangs.
-  func measure() async -> Result<Space, CallbackReport.Problem>? {
+  func measure(deletedBytes: Int64?) async -> Result<Space, CallbackReport.Problem>? {
     let now = SidecarClock.system.monotonicMilliseconds()
     guard now >= nextMilliseconds.load(ordering: .relaxed), !isMeasuring.exchange(true, ordering: .relaxed) else {
       return nil
@@ -36,14 +36,14 @@ package final class ServerFolder: Sendable {
     let result = await within(Self.patience) { [self] in
       await BlockingThreads.run {
         defer { self.isMeasuring.store(false, ordering: .relaxed) }
-        return self.report()
+        return self.report(deletedBytes: deletedBytes)
       }
     }
     return result
       ?? .failure(problem("its file system does not answer", remedy: "check whether the disk or its server hangs"))
   }
 
-  private func report() -> Result<Space, CallbackReport.Problem> {
+  private func report(deletedBytes: Int64?) -> Result<Space, CallbackReport.Problem> {
     var status = stat()
     var space = statvfs()
     guard stat(path, &status) == 0, statvfs(path, &space) == 0 else { return .failure(problem(errno)) }
@@ -60,6 +60,7 @@ package final class ServerFolder: Sendable {
     if space.f_files > 0 {
       numbers += [("free_inodes", Int64(clamping: space.f_favail)), ("total_inodes", Int64(clamping: space.f_files))]
     }
+    if let deletedBytes { numbers.append(("deleted", deletedBytes)) }
     let place: [JSONMember] = [JSONMember("cache", .text(cache)), JSONMember("root", .text(path))]
     return .success(Space(fields: .object(place + numbers.map { JSONMember($0.name, .integer($0.value)) })))
   }

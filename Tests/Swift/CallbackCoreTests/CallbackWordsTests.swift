@@ -33,6 +33,8 @@ struct CallbackWordsTests {
     #expect(SubscriberRole("janitor-c-exec@east").kind == .command)
     #expect(SubscriberRole("mine-dry-run").isDryRun)
     #expect(SubscriberRole("callback-c:pipelines@east").callback?.isForEngine == true)
+    #expect(SubscriberRole("callback-c:dry-run@east").callback?.cache == "c")
+    #expect(SubscriberRole("callback-c:dry-run@east").isTrial && !SubscriberRole("callback-c@ci-dry-run").isTrial)
     #expect(SubscriberRole("callback-server").kind == .program)
   }
 }

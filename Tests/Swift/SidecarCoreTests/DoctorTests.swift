@@ -222,6 +222,27 @@ import TextFormats
     #expect(low[0].text.contains("size=free=60%"))
   }
 
+  @Test("A janitor whose command leaves an eviction waiting for a minute has no tick")
+  func failingCommand() {
+    let found = troubles {
+      $0.caches[0].subscribers = [Checkup.Subscriber(name: "janitor-c-exec", isConnected: true)]
+      $0.caches[0].owed = 13
+      $0.caches[0].owedMilliseconds = 60_000
+    }
+    #expect(found.map(\.remedy) == ["see that subscriber's output to find out what delays it"])
+  }
+
+  @Test("Replicas that report one full disk give one fault")
+  func sharedDisk() {
+    let found = troubles {
+      $0.caches[0].subscribers[0].janitor?.disk?.freeBytes = 0
+      var second = Checkup.Subscriber(name: "janitor-c@b", isConnected: true)
+      second.janitor = $0.caches[0].subscribers[0].janitor
+      $0.caches[0].subscribers.append(second)
+    }
+    #expect(found.compactMap(\.kind) == [.fullCacheDisk])
+  }
+
   @Test("A minimum is not called impossible while the entries are being counted", arguments: [true, false])
   func uncountedEntries(isCounted: Bool) {
     let found = troubles { checkup in

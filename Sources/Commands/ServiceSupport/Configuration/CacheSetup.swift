@@ -13,8 +13,11 @@ package struct CacheSetup {
   package static let forms =
     "Write them as --cache NAME:ttl=7d,size=100GB, or below sidecar.caches.NAME in the config file."
 
-  private static let namesOfStores =
+  /// The settings that belong to one process, and not to the policy.
+  package static let namesOfStores =
     [CallbackSettings.name] + InstalledTools.present.settingGroups.flatMap(\.settings).map(\.name)
+
+  private static let dryRun: String = "dry-run"
 
   package private(set) var policy: CachePolicy
   /// Nil if no janitor of this process keeps the cache.
@@ -32,7 +35,15 @@ package struct CacheSetup {
     .Fault)
   {
     try Self.checkNames(of: settings, in: name)
-    let given = try InstalledTools.present.store(among: settings, of: name, base: base)
+    var callback: CallbackSettings? = try Self.callback(among: settings, of: name)
+    // `dry-run` is a setting of the store, if the cache has one.
+    let hasStore: Bool = base != nil || settings.contains { ["root", "engine"].contains($0.key) }
+    let isOwnDryRun: (CachePolicy.Setting) -> Bool = { [callback] in
+      $0.key == Self.dryRun && callback != nil && !hasStore
+    }
+    let given = try InstalledTools.present.store(among: settings.filter { !isOwnDryRun($0) }, of: name, base: base)
+    let isDryRun: Bool = try InstalledTools.present.isDryRun(settings.filter(isOwnDryRun), of: name)
+    callback?.isDryRun = given?.isDryRun ?? isDryRun
     do {
       policy = try CachePolicy(name: name, settings: settings.filter { !Self.namesOfStores.contains($0.key) })
       // Otherwise another subscriber could end an eviction before the janitor has first connected.
@@ -42,7 +53,7 @@ package struct CacheSetup {
       }
     } catch { throw SidecarPlan.Fault(error) }
     store = given?.completed(by: policy)
-    callback = try Self.callback(among: settings, of: name, isDryRun: store?.isDryRun == true)
+    self.callback = callback
   }
 
   private static func checkNames(of settings: [CachePolicy.Setting], in cache: String) throws(SidecarPlan.Fault) {
@@ -53,17 +64,12 @@ package struct CacheSetup {
   }
 
   private static func callback(
-    among settings: [CachePolicy.Setting], of cache: String, isDryRun: Bool
+    among settings: [CachePolicy.Setting], of cache: String
   ) throws(SidecarPlan.Fault) -> CallbackSettings? {
     func fault(_ detail: String) -> SidecarPlan.Fault { .init(cache: cache, field: CallbackSettings.name, detail) }
     let given = settings.filter { $0.key == CallbackSettings.name }
     guard given.count <= 1 else { throw fault("given twice; keep only one") }
-    let callback: CallbackSettings?
-    do { callback = try CallbackSettings(given.first?.value ?? "none")?.located() } catch { throw fault(error.detail) }
-    if callback != nil, isDryRun {
-      throw fault("the server would delete in spite of dry-run: leave out one of the two")
-    }
-    return callback
+    do { return try CallbackSettings(given.first?.value ?? "none")?.located() } catch { throw fault(error.detail) }
   }
 }
 

@@ -13,6 +13,9 @@ package protocol StoreTools: Sendable {
   func store(among settings: [CachePolicy.Setting], of cache: String, base: (any CacheStore)?) throws(SidecarPlan.Fault)
     -> (any CacheStore)?
 
+  /// Reads the setting `dry-run` by itself.
+  func isDryRun(_ settings: [CachePolicy.Setting], of cache: String) throws(SidecarPlan.Fault) -> Bool
+
   /// Nothing expires in the plan's folders until `take` has started their janitors, and these have watched every folder.
   func janitors(
     for plan: SidecarPlan, _ sidecar: any HostingSidecar, eventsPath: String, dataDirectory: String,
@@ -51,7 +54,7 @@ package protocol CacheStore: Sendable {
 
 /// The janitors of a sidecar's stores. They can change to another plan while the sidecar runs.
 package protocol CacheJanitors: Sendable {
-  /// Caches that the plan does not have stay as they are. Do not call it concurrently.
+  /// Do not call it concurrently.
   func take(_ plan: SidecarPlan) async
   /// The last uses are still reported.
   func stop() async

@@ -30,6 +30,12 @@ package struct HostedTools: StoreTools {
     }
   }
 
+  package func isDryRun(_ settings: [CachePolicy.Setting], of cache: String) throws(SidecarPlan.Fault) -> Bool {
+    var folder: FolderSettings = FolderSettings(root: "")
+    do { try folder.take(settings) } catch { throw SidecarPlan.Fault(cache: cache, field: error.field, error.detail) }
+    return folder.isDryRun
+  }
+
   package func janitors(
     for plan: SidecarPlan, _ sidecar: any HostingSidecar, eventsPath: String, dataDirectory: String,
     watch: (any NodeWatch)?, hasEarlierData: Bool, logger: Logger

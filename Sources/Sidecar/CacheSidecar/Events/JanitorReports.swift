@@ -67,7 +67,8 @@ package final class JanitorReports: Sendable {
     _ report: JanitorReport, from subscriber: String, workedThrough: UInt64?, postponed: EntryAmount = EntryAmount(),
     callback: CallbackReport? = nil
   ) -> Int64? {
-    guard let policy = context.caches[report.cache]?.policy else { return nil }
+    // A dry run frees nothing, so its disk would take the whole cache.
+    guard let policy = context.caches[report.cache]?.policy, !SubscriberRole(subscriber).isTrial else { return nil }
     let now = context.clock.monotonicMilliseconds()
     var settled = report
     if report.isOfServer {

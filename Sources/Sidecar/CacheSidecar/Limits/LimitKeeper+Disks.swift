@@ -81,7 +81,9 @@ extension LimitKeeper {
     guard cache.policy.freeSpace != nil || cache.policy.freeInodes != nil else { return }
     let now = context.clock.monotonicMilliseconds()
     let isMeasuredHere = janitors.disks.withLock { $0.isMeasured(cache.name, at: now) }
-    guard !isMeasuredHere, !janitors.roots(of: cache).mayBeKeptElsewhere else {
+    guard !isMeasuredHere, !roster.directory.hasOnlyTrials(in: cache.name),
+      !janitors.roots(of: cache).mayBeKeptElsewhere
+    else {
       return remember(cache) { $0.reminderMilliseconds = nil }
     }
     let due = remember(cache) { $0.reminderMilliseconds } ?? now + Self.patienceMilliseconds

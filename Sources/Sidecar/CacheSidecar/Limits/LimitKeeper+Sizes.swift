@@ -8,6 +8,8 @@ import Synchronization
 extension LimitKeeper {
   func keepsSize(of cache: SidecarCache, isEvictor: Bool) -> Bool {
     guard cache.policy.ownSize != nil, cache.usage.isMeasured else { return false }
+    // Such evictions would wait, and be carried out later under another limit.
+    if roster.directory.hasOnlyTrials(in: cache.name) { return false }
     let roots = janitors.roots(of: cache)
     let keepsItself = cache.janitor?.keepsSpace.load(ordering: .relaxed) == true && cache.policy.leavesSpaceToRoots
     if keepsItself, !roots.isShared { return false }

@@ -53,6 +53,16 @@ package struct SubscriberDirectory: Hashable, Sendable {
     records.keys.lazy.compactMap { SubscriberRole($0).callback }.contains { !$0.isForEngine && $0.cache == cache }
   }
 
+  /// Whether all subscribers of this cache are callbacks in a dry run. Those of all caches, such as a CI engine, do not count.
+  package func hasOnlyTrials(in cache: String) -> Bool {
+    guard records.contains(where: { $0.value.scope == .cache(cache) && SubscriberRole($0.key).isTrial }) else {
+      return false
+    }
+    return waiters(for: .max, cache: cache).allSatisfy {
+      SubscriberRole($0).isTrial || records[$0]?.scope == .allCaches
+    }
+  }
+
   /// Whether the cache has a configured callback, but none that has had a listener.
   package func awaitsFirstCallback(in cache: String) -> Bool {
     markedCallbacks.contains { $0.cache == cache } && !hasCallback(in: cache)

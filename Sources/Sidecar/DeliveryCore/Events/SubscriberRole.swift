@@ -1,6 +1,6 @@
 /// What a subscriber is, as far as its name tells. Nothing else takes such a name apart.
 ///
-///     janitor-CACHE[-exec][@MACHINE][-dry-run]     callback[-CACHE][:pipelines]@MACHINE
+///     janitor-CACHE[-exec][@MACHINE][-dry-run]     callback[-CACHE][:pipelines|:dry-run]@MACHINE
 package struct SubscriberRole: Hashable, Sendable {
   package enum Kind: Hashable, Sendable {
     /// `stem` is its name without the machine.
@@ -33,6 +33,8 @@ package struct SubscriberRole: Hashable, Sendable {
   }
 
   package var callback: CallbackName? { if case .callback(let name) = kind { name } else { nil } }
+  /// Whether it is a callback that calls for no eviction.
+  package var isTrial: Bool { callback?.isDryRun == true }
   package var isJanitor: Bool { hasRoot || kind == .command }
   /// Whether it cleans a folder, a bucket or a container engine.
   package var hasRoot: Bool { if case .janitor = kind { true } else { false } }

@@ -183,8 +183,9 @@ struct DiskLimit: Sendable {
     let isTiny = step.amount < new.size.whole * firstShare * noiseShare
     let shareOfUploads = new.hasCompany ? (isTiny ? noiseShare : 0) : 1 / 2
     if unfreed < due * shareOfUploads { return .helped }
-    // The count begins anew when the server restarts.
-    guard let earlier = step.before.deletedBytes, let later = new.deletedBytes, later >= earlier else { return .futile }
+    // The count begins anew when the server restarts. A callback has none before its first call.
+    let earlier: Double = step.before.deletedBytes ?? 0
+    guard let later = new.deletedBytes, later >= earlier else { return .futile }
     let deletedBytes = later - earlier
     let dueBytes = new.dueBytes - step.before.dueBytes
     // While the next step waits, another program may write a little.

@@ -27,7 +27,7 @@ struct AgingDiagnosis {
 
   private var outcome: Finding? {
     let awaited = cache.subscribers.filter { $0.isConnected || $0.backlog != .caughtUp }
-    let connected = awaited.filter(\.isConnected)
+    let connected = awaited.filter { $0.isConnected && !$0.isTrial }
     let areJanitors = connected.allSatisfy { $0.janitor?.isOfServer == false }
     let least = areJanitors ? Self.minOwedMilliseconds.janitor : Self.minOwedMilliseconds.other
     if let waited = cache.owedMilliseconds, waited > max(cache.ttlMilliseconds, least), !connected.isEmpty,
@@ -112,7 +112,7 @@ struct AgingDiagnosis {
 
   private var growth: Finding? {
     // A subscriber that is away, or whose calls fail, has a finding of its own.
-    let areAllAtWork = cache.subscribers.allSatisfy { $0.isConnected && $0.callback?.calls == nil }
+    let areAllAtWork = cache.subscribers.allSatisfy(\.isAtWork)
     guard let stored = cache.limitTrouble.storedBytes, !cache.subscribers.isEmpty, areAllAtWork else { return nil }
     let slowest = cache.subscribers.max { cache.waitedMilliseconds(for: $0) < cache.waitedMilliseconds(for: $1) }
     return Finding(
@@ -142,7 +142,7 @@ struct AgingDiagnosis {
     if disks.isEmpty {
       // An absent subscriber has a finding of its own, and may be the janitor. So has a callback that cannot measure.
       let areAllAtWork = cache.subscribers.allSatisfy {
-        $0.isConnected && $0.callback?.disk == nil && $0.callback?.calls?.isAbsence != true
+        $0.isConnected && !$0.isTrial && $0.callback?.disk == nil && $0.callback?.calls?.isAbsence != true
       }
       guard !cache.subscribers.isEmpty, areAllAtWork,
         checkup.runningMilliseconds > Self.reportMilliseconds

@@ -71,6 +71,10 @@ struct EngineCallbackDiagnosis {
 extension Checkup.Subscriber {
   private static let silentMilliseconds = 5 * CallbackReport.intervalMilliseconds
 
+  var isTrial: Bool { SubscriberRole(name).isTrial }
+  /// Whether it takes its evictions now.
+  var isAtWork: Bool { isConnected && callback?.calls == nil && !isTrial }
+
   /// Nil unless this is a callback whose sidecar has stopped reporting, although its connection is open.
   package var silence: (text: String, remedy: String)? {
     guard isConnected, let age = callbackAgeMilliseconds, age > Self.silentMilliseconds else { return nil }

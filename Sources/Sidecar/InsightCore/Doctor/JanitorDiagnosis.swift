@@ -10,6 +10,8 @@ struct JanitorDiagnosis {
 
   /// Evictions that a connected subscriber leaves unanswered for longer are reported.
   private static let slowMilliseconds: Int64 = 600_000
+  /// A janitor's command that fails is seen only by the evictions that wait for it.
+  private static let slowCommandMilliseconds: Int64 = 30_000
   /// A disk with less free space counts as full.
   private static let fullPercent: Int64 = 2
 
@@ -89,7 +91,7 @@ struct JanitorDiagnosis {
     let minimum = "add free=15% to the cache's `size`"
     let reports = cache.subscribers.compactMap(\.janitor)
     let areAllThere =
-      !cache.subscribers.isEmpty && cache.subscribers.allSatisfy { $0.isConnected && $0.callback?.calls == nil }
+      !cache.subscribers.isEmpty && cache.subscribers.allSatisfy { $0.isAtWork }
     if reports.isEmpty, areAllThere, checkup.runningMilliseconds > AgingDiagnosis.reportMilliseconds {
       return [
         Finding(
@@ -179,7 +181,9 @@ struct JanitorDiagnosis {
   }
 
   private func isSlow(_ subscriber: Checkup.Subscriber) -> Bool {
-    cache.waitedMilliseconds(for: subscriber) > Self.slowMilliseconds
+    let isCommand: Bool = SubscriberRole(subscriber.name).kind == .command
+    return cache.waitedMilliseconds(for: subscriber)
+      > (isCommand ? Self.slowCommandMilliseconds : Self.slowMilliseconds)
   }
 
   private var command: String {
@@ -195,6 +199,11 @@ struct JanitorDiagnosis {
 
   private func finding(_ subscriber: Checkup.Subscriber) -> Finding {
     guard subscriber.isConnected else { return absent(subscriber) }
+    if subscriber.isTrial, subscriber.silence == nil, subscriber.callback?.calls == nil {
+      return Finding(
+        .note, cache.name, .janitor, "\(subscriber.name) is a dry run, and calls for no eviction; \(owed)",
+        remedy: "`leasehold dry-run` lists what would be deleted; remove `dry-run` from the settings to delete it")
+    }
     if let janitor = subscriber.janitor, janitor.fits == false, !janitor.isOfServer {
       let place = janitor.root.hasPrefix("s3://") ? "--s3" : "--root"
       return Finding(
@@ -256,7 +265,9 @@ struct JanitorDiagnosis {
       return Finding(.note, cache.name, .janitor, text, remedy: "run `leasehold doctor` on that sidecar's machine")
     }
     let host = sidecar(ofJanitor: subscriber) ?? SubscriberRole(subscriber.name).callback?.machine
-    let start = host.map { "start the sidecar \($0) again" } ?? "start it again (a janitor: \(command))"
+    let example: String =
+      SubscriberRole(subscriber.name).kind == .command ? "with its --exec" : "(a janitor: \(command))"
+    let start = host.map { "start the sidecar \($0) again" } ?? "start it again \(example)"
     let removal =
       subscriber.isRequired ? "from the cache's setting `subscribers`" : "with `leasehold forget \(subscriber.name)`"
     let text = "\(subscriber.name) is not connected; \(owed(by: subscriber))"
@@ -316,7 +327,13 @@ struct JanitorDiagnosis {
         """)
   }
 
+  /// Replicas with one store report the same disk.
   private var disks: [Finding] {
+    var seen: Set<Finding> = []
+    return disksOfSubscribers.filter { seen.insert($0).inserted }
+  }
+
+  private var disksOfSubscribers: [Finding] {
     cache.subscribers.compactMap { subscriber in
       guard let janitor = subscriber.janitor, let disk = janitor.disk, disk.totalBytes > 0 else { return nil }
       let free = disk.freeWithTrashBytes
@@ -358,6 +375,9 @@ struct JanitorDiagnosis {
       }
       if let floor, isShort {
         text += ", less than size=free=\(floor.shortText)"
+        if cache.isCounted, cache.liveEntries == 0 {
+          return Finding(.note, cache.name, .disk, text, remedy: "no entry is left to evict; other files fill the disk")
+        }
         return Finding(
           .note, cache.name, .disk, text,
           remedy: "the least recently used entries are evicted, but \(SpacePlan.ruleForRecentEntries); check whether "
