@@ -300,7 +300,8 @@ let package = Package(
       "AdapterCommands",
       [
         "AdapterCore", "CacheSidecar", "ClusterNode", "CommandSupport", "EtcdClient", "FolderCommands", "FolderCore",
-        "FolderIO", "HostSupport", "InsightCore", "Janitors", "LeaseholdAdapters", "LeaseholdEntryCommands",
+        "FolderIO", "HostSupport", "InsightCore", "Janitors", "LeaseholdAdapters", "LeaseholdCallbackCore",
+        "LeaseholdEntryCommands", "DeliveryCore",
         "LeaseholdNodeAccess", "LeaseholdServiceSupport", "LeaseholdSettings", "NodeChoice", "PKI", "Primitives",
         "References", "ServerMetrics", "SidecarCore", "SidecarServer", "SystemCalls", "TextFormats", "Wire", arguments,
         logging, nioCore, nioHTTP1, nioPosix,

@@ -5,6 +5,14 @@ package enum Console {
   /// Whether somebody can answer a question. A job in the background would be stopped when it reads.
   package static var hasPerson: Bool { isatty(STDIN_FILENO) == 1 && [-1, getpgrp()].contains(tcgetpgrp(STDIN_FILENO)) }
 
+  /// Puts the process's terminal in the place of standard input. Returns whether a person can answer there.
+  package static func readFromTerminal() -> Bool {
+    let terminal: Int32 = open("/dev/tty", O_RDONLY | O_CLOEXEC)
+    guard terminal >= 0 else { return false }
+    defer { close(terminal) }
+    return dup2(terminal, STDIN_FILENO) >= 0 && hasPerson
+  }
+
   /// Returns true if the user answers with yes.
   package static func asks(_ question: String) -> Bool {
     flush()

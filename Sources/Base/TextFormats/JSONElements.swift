@@ -6,6 +6,7 @@ package struct JSONElements: Sendable {
   package enum Failure: Error, Hashable, Sendable {
     case notAList
     case markup
+    case notUTF8
     case tooLong
     case cutOff
   }
@@ -21,6 +22,7 @@ package struct JSONElements: Sendable {
 
   /// It includes what stands before the element, so that endless space ends too.
   package static let maxElementBytes = Limits.maxEventLineBytes
+  private static let firstByteOutsideOfUTF8: UInt8 = 0xf8
   private static let brackets = Array("[]".utf8)
 
   private var place = Place.between
@@ -66,6 +68,7 @@ package struct JSONElements: Sendable {
 
   private mutating func takeFraming(_ byte: UInt8) throws(Failure) {
     if Self.isSeparator(byte) || UTF8Text.mark.contains(byte) { return }
+    guard byte != 0, byte < Self.firstByteOutsideOfUTF8 else { throw .notUTF8 }
     framing.append(byte)
     guard Self.brackets.starts(with: framing) else { throw byte == UInt8(ascii: "<") ? .markup : .notAList }
   }

@@ -40,7 +40,7 @@ package struct FolderOptions: ParsableArguments, Sendable {
   package init() {}
 
   /// The flags that the user has given, each with its value.
-  var flagGroups: [[String]] {
+  package var flagGroups: [[String]] {
     var flags = unit.given.map { [["--unit", $0]] } ?? []
     flags += exclude.map { ["--exclude", $0] }
     flags += include.map { ["--include", $0] }

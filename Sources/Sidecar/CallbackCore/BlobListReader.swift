@@ -42,8 +42,10 @@ package struct BlobListReader: Sendable {
   private static let futureMilliseconds: Int64 = 3_600_000
   private static let fields = ["key", "size", "written", "cache"]
   private static let form =
-    #"answer with a JSON array of objects such as {"key":"ab/cd","size":4096}, or with one on each line"#
+    #"write a JSON array of objects such as {"key":"ab/cd","size":4096}, or one object on each line"#
 
+  /// What the messages call the list.
+  private let source: String
   private let cache: String
   private let needsCache: Bool
   private let start: Start
@@ -59,7 +61,8 @@ package struct BlobListReader: Sendable {
   private var omissions: [(kind: Omission, count: Int, example: String)] = []
 
   /// With `needsCache`, each element has to name its cache.
-  package init(cache: String, needsCache: Bool, _ start: Start) {
+  package init(cache: String, needsCache: Bool, _ start: Start, source: String = "GET /blobs") {
+    self.source = source
     self.cache = cache
     self.needsCache = needsCache
     self.start = start
@@ -75,7 +78,7 @@ package struct BlobListReader: Sendable {
     if flawsInARow >= Self.maxFlawsInARow, let unusableElements { throw unusableElements }
     guard count <= Self.maxElements else {
       throw .init(
-        "GET /blobs has more than \(Figures.count(Self.maxElements, "element"))",
+        "\(source) has more than \(Figures.count(Self.maxElements, "element"))",
         remedy: "end the list; the blobs beyond that number get leases only from their reports")
     }
   }
@@ -94,7 +97,7 @@ package struct BlobListReader: Sendable {
   package var unusableElements: CallbackReport.Problem? {
     flaws.map { flaws in
       .init(
-        "GET /blobs has \(Figures.count(flaws.count, "element")) that cannot be used: \(flaws.first)",
+        "\(source) has \(Figures.count(flaws.count, "element")) that cannot be used: \(flaws.first)",
         remedy: needsCache
           ? #"several caches have this socket, so write {"cache":"\#(cache)","key":"ab/cd"}"# : Self.form)
     }
@@ -103,20 +106,20 @@ package struct BlobListReader: Sendable {
   /// For a whole list, apart from `unusableElements`.
   package var remarks: [CallbackReport.Problem] {
     // Go writes `null` for an empty list.
-    let named = omissions.filter { $0.kind != .null || count > 1 }.map(Self.remark)
+    let named = omissions.filter { $0.kind != .null || count > 1 }.map(remark)
     guard ownCount == 0, flaws == nil else { return named }
     if let otherCache, !needsCache || start.hasEntries {
-      let reason = "GET /blobs has no blob of \(cache), only of other caches such as \(otherCache.quotedStart)"
+      let reason = "\(source) has no blob of \(cache), only of other caches such as \(otherCache.quotedStart)"
       return named + [.init(reason, remedy: #"write "cache":"\#(cache)" for this cache's blobs"#)]
     }
     guard start.hasEntries else { return named }
     let remedy = "check that the server has this route, and still has its blobs"
-    return named + [.init("GET /blobs is empty, although the cache had entries", remedy: remedy)]
+    return named + [.init("\(source) is empty, although the cache had entries", remedy: remedy)]
   }
 
-  private static func remark(_ omission: (kind: Omission, count: Int, example: String)) -> CallbackReport.Problem {
+  private func remark(_ omission: (kind: Omission, count: Int, example: String)) -> CallbackReport.Problem {
     func problem(_ text: String, _ remedy: String) -> CallbackReport.Problem {
-      .init("GET /blobs has \(text) in \(Figures.count(omission.count, "element"))", remedy: remedy)
+      .init("\(source) has \(text) in \(Figures.count(omission.count, "element"))", remedy: remedy)
     }
     let times = "write seconds since 1970, or RFC 3339 with a zone; until then a limit takes these blobs for new ones"
     let example = omission.example
@@ -149,13 +152,14 @@ package struct BlobListReader: Sendable {
     switch failure {
     case .markup:
       return .init(
-        "GET /blobs is answered with HTML",
+        "\(source) is answered with HTML",
         remedy: "add the routes /blobs and /evict; if another route answers for them, no blob is deleted")
+    case .notUTF8: return .init("\(source) is not in UTF-8", remedy: "save or send it as UTF-8")
     case .notAList: text = "is neither a JSON object nor a string"
     case .tooLong: text = "has more than \(Figures.count(JSONElements.maxElementBytes, "byte"))"
     case .cutOff: text = "is cut off"
     }
-    return .init("GET /blobs cannot be read: element \(count + 1) \(text)", remedy: Self.form)
+    return .init("\(source) cannot be read: element \(count + 1) \(text)", remedy: Self.form)
   }
 
   // MARK: Elements

@@ -11,6 +11,7 @@ PROGRAM = r"(sudo|leasehold|etcdctl|systemctl|apt-get|curl|podman|docker|export|
 PLACEHOLDER = r"\b[A-Z]{3,}\b"
 NOT_RUN = {
     "leasehold import --dry-run": "names a flag",
+    "leasehold import -": "names an argument",
     "leasehold clean --begin": "names a flag",
     "leasehold clean --end": "names a flag",
     "etcdctl member remove": "names a command",

@@ -90,8 +90,7 @@ class FirstSteps(unittest.TestCase):
         keys = ["job17/package-lock.json", "app.conf", "after/backup", "stats", "tmp/a.lock", "src/.git/HEAD", "ab" * 20]
         arguments = self.write(dict.fromkeys(keys, 0))
         self.assertRegex(self.command("import", "--root", self.root), "left out.*give --unit uploads\n")
-        (preview,), _ = blocks("docs/reference/servers.md", "Import the blobs that you have")
-        self.assertRegex(self.paste(preview), r"up to 7 files.*\n0 files .* evicted at once")
+        self.assertRegex(self.command(*arguments, "--dry-run"), r"up to 7 files.*\n0 files .* evicted at once")
         self.assertNotIn("left out", self.command(*arguments))
         self.assertEqual(set(keys), set(self.node.entries("blobs")))
 

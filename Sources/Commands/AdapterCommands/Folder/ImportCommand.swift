@@ -22,7 +22,7 @@ package struct ImportCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "import",
     abstract:
-      "Adopt an existing cache in a directory or an S3 bucket: register each file with its idle time.",
+      "Adopt an existing cache from a directory, an S3 bucket or a list: register each file with its idle time.",
     discussion: """
       Each file's first lease is shortened by the time for which the file has already been unused, so the first \
       evictions do not wait for a whole TTL. On a terminal, the command shows how much would be evicted at once, \
@@ -30,6 +30,8 @@ package struct ImportCommand: AsyncParsableCommand {
       so you can safely run the command again. \
       Links are not followed. If several nodes share the cache, give --api once for \
       each node: every file is registered at the node that is responsible for its key.
+      With -, the command reads a list of blobs from standard input, in the form of a server's GET /blobs, and takes \
+      `written` as the last use. If anything would be evicted at once, it asks on the terminal, or needs --yes.
       """)
 
   @OptionGroup var options: CacheOptions
@@ -37,7 +39,7 @@ package struct ImportCommand: AsyncParsableCommand {
   var root: String?
   @OptionGroup var bucket: BucketOptions
   @Option(help: "How keys map to file paths: '{key}', '{key:0:2}/{key}', nginx, bazel-disk, bazel-remote or buildgrid.")
-  var layout: String = "{key}"
+  var layout: Defaulted = Defaulted(standard: "{key}")
   @Option(help: "Register at most this many files per second (0: no limit).")
   var rate: Int = 20_000
   @Option(help: ArgumentHelp("Save the progress in this file, and resume from it on the next run.", valueName: "file"))
@@ -47,13 +49,17 @@ package struct ImportCommand: AsyncParsableCommand {
   var dryRun = false
   @Flag(name: [.short, .long], help: "Do not ask.")
   var yes = false
+  @Argument(help: ArgumentHelp("Read a list of blobs from standard input, in place of --root or --s3.", valueName: "-"))
+  var list: String?
 
   private static let filesPerRequest = 1_000
+  /// So many names show whether they are encoded keys.
+  private static let sampledNames: Int = 10_000
 
   package init() {}
 
   package func validate() throws {
-    try bucket.validate(root: root)
+    if list == nil { try bucket.validate(root: root) } else { try validateList() }
     if rate < 0 { throw ValidationError("--rate must be 0 or more") }
     if !["file", FolderSettings.uploadsUnit].contains(folder.unit.defaultValueDescription) {
       throw ValidationError(
@@ -61,15 +67,58 @@ package struct ImportCommand: AsyncParsableCommand {
     }
   }
 
+  private func validateList() throws {
+    guard list == "-" else {
+      throw ValidationError("name a folder with --root, or give a list on standard input, as in `import - <FILE`")
+    }
+    let namesPlace: Bool = root != nil || bucket.s3 != nil || bucket.endpoint != nil
+    guard !namesPlace, layout.given == nil, state == nil, folder.flagGroups.isEmpty else {
+      throw ValidationError(
+        "a list has its own keys and times: leave out the flags for a folder or a bucket, and --state")
+    }
+  }
+
+  /// Where the blobs are found.
+  private enum Source {
+    case folder
+    case bucket(BucketClient)
+    case list(BlobListFeed)
+  }
+
+  private mutating func source() async throws -> Source {
+    if let client = try bucket.client() { return .bucket(client) }
+    guard let root else {
+      // Reports a wrong cache or address before the list is read.
+      try await options.chooseCache()
+      return .list(try BlobListFeed(cache: try options.name()))
+    }
+    if let reason = RootGuard.foreignIndex(in: root) { throw CommandFailure("\(root): \(reason)") }
+    if layout.given == nil { try await refuseEncodedNames(in: root) }
+    return .folder
+  }
+
+  /// A server that names a file after its encoded key would never be asked to delete it.
+  private func refuseEncodedNames(in root: String) async throws {
+    var feed: any ImportFeed = try feed(.folder, after: [], nil)
+    let lines = try await feed.next(maxFiles: Self.sampledNames, now: wallMilliseconds())?.lines ?? []
+    let encoded: [String] = lines.compactMap(\.key.text).filter { $0.uppercased().contains("%2F") }
+    guard let first = encoded.first, 2 * encoded.count > lines.count else { return }
+    throw CommandFailure(
+      """
+      \(root): most names contain %2F, such as \(first), so they are not the keys. Import the server's list instead: \
+      `curl -f --unix-socket SOCKET http://localhost/blobs | leasehold import -`. If the names are the keys, give \
+      --layout '{key}'
+      """)
+  }
+
   package mutating func run() async throws {
-    let store = try bucket.client()
-    if let root, let reason = RootGuard.foreignIndex(in: root) { throw CommandFailure("\(root): \(reason)") }
+    let store: Source = try await source()
     if dryRun { return try await rehearse(store) }
     // Reports a wrong cache or address before the walk begins.
     let owners = try await findOwners()
     let progress = ImportProgress(isJSON: options.json)
     let (position, after) = try start(in: store, progress)
-    if !yes, Console.hasPerson { try await ask(owners, store, after: after) }
+    if !yes, Console.hasPerson || list != nil { try await ask(owners, store, after: after) }
     Self.catchSignals()
     var feed = try feed(store, after: after, progress)
     progress.begin()
@@ -80,7 +129,7 @@ package struct ImportCommand: AsyncParsableCommand {
   }
 
   /// The list of files needs no sidecar.
-  private mutating func rehearse(_ store: BucketClient?) async throws {
+  private mutating func rehearse(_ store: Source) async throws {
     let progress = ImportProgress(isJSON: options.json)
     var preview: ImportPreview?
     var failure = ""
@@ -104,7 +153,7 @@ package struct ImportCommand: AsyncParsableCommand {
     try checkEnd(of: feed)
   }
 
-  private func ask(_ owners: ShareOwners, _ store: BucketClient?, after: FolderPath) async throws {
+  private func ask(_ owners: ShareOwners, _ store: Source, after: FolderPath) async throws {
     var preview = try await ImportPreview(owners, of: options, root: root)
     var feed = try feed(store, after: after, nil)
     while let batch = try await feed.next(maxFiles: Self.filesPerRequest, now: wallMilliseconds()) {
@@ -112,7 +161,9 @@ package struct ImportCommand: AsyncParsableCommand {
     }
     guard preview.show() else { return }
     if after.isEmpty { try warnOfIdlePatterns(in: feed) }
-    guard Console.asks("Import the files?") else {
+    // The list has used up standard input.
+    let canAsk: Bool = list == nil || Console.readFromTerminal()
+    guard canAsk, Console.asks("Import the files?") else {
       throw CommandFailure("nothing was imported; answer y, or give --yes to import without the question")
     }
   }
@@ -127,11 +178,11 @@ package struct ImportCommand: AsyncParsableCommand {
   }
 
   private func start(
-    in store: BucketClient?, _ progress: ImportProgress
+    in store: Source, _ progress: ImportProgress
   ) throws -> (position: ImportPosition?, after: FolderPath) {
-    let place = store.map { "\($0.place)" } ?? resolvedPath(root ?? "")
+    let place = if case .bucket(let client) = store { "\(client.place)" } else { resolvedPath(root ?? "") }
     let name = try options.name()
-    let position = state.map { ImportPosition(path: $0, subject: "\(name) \(layout) \(place)") }
+    let position = state.map { ImportPosition(path: $0, subject: "\(name) \(layout.defaultValueDescription) \(place)") }
     let after = FolderPath(names: try position?.load() ?? [])
     if !after.isEmpty { progress.note("resuming after \(after.pathText)") }
     return (position, after)
@@ -145,11 +196,15 @@ package struct ImportCommand: AsyncParsableCommand {
       let remedy = ". What is left out never expires: if all files here are uploads, give --unit uploads"
       progress.complain(try settings().takesEveryName ? doubt : doubt + remedy)
     }
-    if let path = feed.skipped.foreign.first, let advice = try JanitorLayout(layout).advice(forPath: path) {
+    if let path = feed.skipped.foreign.first,
+      let advice = try JanitorLayout(layout.defaultValueDescription).advice(forPath: path)
+    {
       progress.complain(advice)
     }
     guard isWhole, !isInterrupted else { return }
-    if progress.files == 0 { Console.warn("\(root ?? "this place in the bucket") has no file to import") }
+    if progress.files == 0 {
+      Console.warn("\(root ?? (list == nil ? "this place in the bucket" : "the list")) has no file to import")
+    }
     try warnOfIdlePatterns(in: feed)
   }
 
@@ -166,16 +221,19 @@ package struct ImportCommand: AsyncParsableCommand {
 
   private func settings() throws -> FolderSettings {
     var settings = FolderSettings(root: root ?? "")
-    settings.layout = layout
+    settings.layout = layout.defaultValueDescription
     try folder.apply(to: &settings)
     if root != nil { settings.anchorExcludedPaths() }
     return settings
   }
 
   /// The walk before the question has no `progress`: the next one reports the same.
-  private func feed(_ store: BucketClient?, after: FolderPath, _ progress: ImportProgress?) throws -> any ImportFeed {
+  private func feed(_ store: Source, after: FolderPath, _ progress: ImportProgress?) throws -> any ImportFeed {
+    if case .list(let blobs) = store { return blobs }
     let rules = FolderRules(try settings(), includeWins: true)
-    if let store { return try BucketListing(store, rules, after: after.isEmpty ? nil : Bytes(after)) }
+    if case .bucket(let client) = store {
+      return try BucketListing(client, rules, after: after.isEmpty ? nil : Bytes(after))
+    }
     let root = try FolderRoot(path: rules.settings.root)
     if !folder.ignoresTimes, root.mount.recording == .never {
       progress?.complain(
