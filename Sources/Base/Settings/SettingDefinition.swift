@@ -61,6 +61,7 @@ package struct SettingDefinition: Sendable {
 /// An invalid setting. The description is a single line that names the setting, its source, and the remedy.
 package struct SettingsError: Error, Hashable, CustomStringConvertible {
   package var description: String
+  package var isUnknownFlag: Bool = false
 
   /// - Parameter description: control characters are escaped, because values in it could otherwise control the
   ///   terminal.

@@ -119,7 +119,11 @@ package struct SettingsReader {
       let name = String(parts[0])
       if name == "help" || name == "h" { settings.wantsHelp = true; continue }
       if name == "version" { settings.wantsVersion = true; continue }
-      guard let definition = byName[name] else { throw unknown("--\(name)", name) }
+      guard let definition = byName[name] else {
+        var error: SettingsError = unknown("--\(name)", name)
+        error.isUnknownFlag = true
+        throw error
+      }
       let value: String
       if parts.count == 2 {
         value = String(parts[1])

@@ -82,9 +82,8 @@ package struct ElectCommand: AsyncParsableCommand {
   }
 
   private static func show(key: String, value: String) {
-    print(key)
-    print(value)
-    Console.flush()
+    Console.say(key)
+    Console.say(value)
   }
 }
 

@@ -63,6 +63,9 @@ struct CacheChoice {
       ? "name a cache with --cache or LEASEHOLD_CACHE: \(list)"
       : "several folders are watched: choose one with --cache or LEASEHOLD_CACHE (\(list))"
     guard let argument else { return advice }
+    if !isKnown, !watches.isEmpty {
+      return "no watched folder has \(argument.printable); \(advice). To ask a node, name one of its caches instead"
+    }
     return "\(isKnown ? "more than one cache" : "no cache") has \(argument.printable); \(advice)"
   }
 

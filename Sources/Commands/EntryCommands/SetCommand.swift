@@ -34,7 +34,11 @@ package struct SetCommand: AsyncParsableCommand {
 
   package func validate() throws {
     if let wrong = settings.first(where: { !$0.contains("=") }) {
-      throw ValidationError("'\(wrong)' is not a valid setting (example: ttl=3d)")
+      throw ValidationError("'\(wrong)' has no value: write NAME=VALUE without spaces, as in ttl=3d")
+    }
+    if let local = settings.map({ Self.sides(of: $0).name }).first(where: CacheSetup.namesOfStores.contains) {
+      throw ValidationError(
+        "\(local) belongs to one machine: write it below sidecar.caches.NAME in the config file, and reload")
     }
   }
 

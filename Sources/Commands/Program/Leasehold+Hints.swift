@@ -25,6 +25,7 @@ extension Leasehold {
     (["backup", "save", "dump"], "`leasehold snapshot save FILE` makes a backup."),
     (["restore"], "`leasehold snapshot restore` restores a backup, and `leasehold undo` deleted files."),
     (["ui", "web", "dashboard"], "`leasehold open` serves the web page."),
+    (["callback", "callbacks"], "`callback` is a setting of a cache, which `leasehold node --help` describes."),
     (["locks"], LockCommand.listingAdvice),
     (["config", "ttl"], "`leasehold show` prints a cache's settings, and `leasehold set` changes them."),
     (

@@ -95,8 +95,8 @@ struct Leasehold: AsyncParsableCommand {
         return try await start.run()
       }
       var words = Array(arguments.dropFirst())
-      // These commands list their settings themselves.
-      if words == ["help", "node"] || words == ["help", "sidecar"] { words = [words[1], "--help"] }
+      // `node` and `sidecar` list their settings themselves, and an unknown word gets advice.
+      if words.count == 2, words[0] == "help", words[1] != "help" { words = [words[1], "--help"] }
       // In a narrow terminal, the parser would break the commands of the example.
       if [[], ["--help"], ["-h"], ["help"]].contains(words) { return print(helpMessage(columns: helpColumns)) }
       var command = try parseSuggesting(words, hints: hints)

@@ -80,7 +80,7 @@ class Insight:
 
         unknown = self.command("why", "never")
         self.assertEqual(unknown.returncode, 3, unknown.stderr)
-        self.assertIn("Nothing is known of this key. What happened before", unknown.stdout)
+        self.assertIn("Nothing is known of this key. The cache's history begins at", unknown.stdout)
 
     def check_story(self, sequence):
         story = self.story("cas/1")

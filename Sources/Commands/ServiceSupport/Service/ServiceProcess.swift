@@ -24,8 +24,14 @@ package struct ServiceProcess<Settings: ServiceSettings>: Sendable {
   package static func run(
     _ command: String, _ given: [String], _ body: (ServiceProcess<Settings>) async throws -> Void
   ) async throws {
-    let arguments = try ContainerImage.arguments(given, of: Settings.self)
-    let raw = try Configuration<Settings>.read(arguments)
+    let arguments: [String]
+    let raw: RawSettings
+    do {
+      arguments = try ContainerImage.arguments(given, of: Settings.self)
+      raw = try Configuration<Settings>.read(arguments)
+    } catch {
+      throw error.isUnknownFlag ? CommandFailure(error.description, code: .usage) : error
+    }
     if raw.wantsVersion { return print(Version.line) }
     if raw.wantsHelp { return print(SettingDefinition.helpText(of: command, Settings.definitions)) }
     if let first = raw.faults.first { throw first }

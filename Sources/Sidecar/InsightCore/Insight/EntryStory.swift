@@ -168,6 +168,10 @@ extension EntryStory {
     }
     if let registered { lines.append("Registered \(Self.time(registered.at))\(Self.by(registered)).") }
     if let used { lines.append("Last used \(Self.time(used.at))\(Self.by(used)).") }
+    if let used, let registered, state == .live, used.at < registered.at - Self.precisionMilliseconds {
+      lines.append(
+        "No use has been reported since it was found. A server's list gives a whole lease, an import only the rest.")
+    }
     if let end, cameBackAt == nil {
       if end.reason == .expired, missingMilliseconds >= Self.precisionMilliseconds {
         lines.append("It was kept because reports were missing for \(Advisor.text(missingMilliseconds)).")
@@ -189,7 +193,7 @@ extension EntryStory {
       lines.append("Referred to by \(names)\(referrers.count > 5 ? " and \(referrers.count - 5) more" : "").")
     }
     if state == .unknown {
-      lines.append("Nothing is known of this key. What happened before \(Self.time(rememberedSince)) is forgotten.")
+      lines.append("Nothing is known of this key. The cache's history begins at \(Self.time(rememberedSince)).")
     }
     return lines
   }

@@ -238,7 +238,7 @@ import Testing
     #expect(story.state == .unknown)
     #expect(
       story.sentences(at: 0, rememberedSince: 86_400_000) == [
-        "Nothing is known of this key. What happened before 1970-01-02 00:00:00 UTC is forgotten."
+        "Nothing is known of this key. The cache's history begins at 1970-01-02 00:00:00 UTC."
       ])
   }
 }
