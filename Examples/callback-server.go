@@ -17,20 +17,28 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"sort"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
+	"unicode/utf8"
 )
 
 const (
-	suffix     = ".cached-blob"
-	maxReports = 1000000
-	batchSize  = 1000
+	suffix       = ".cached-blob"
+	draftSuffix  = ".cached-draft"
+	maxNameBytes = 255
+	batchSize    = 1000
+	roundPause   = 50 * time.Millisecond
+	// A call that Leasehold has decided just before a report may arrive just after it.
+	lateCall = time.Second
 )
 
 var (
 	root     = flag.String("root", "", "the folder for the blobs")
-	callback = flag.String("callback", "", "the socket that the cache blobs has as its callback")
+	callback = flag.String("callback", "", "the socket that the cache has as its callback")
+	cache    = flag.String("cache", "blobs", "the cache's name in Leasehold")
 	sidecar  = flag.String("sidecar", "/run/leasehold/api.sock", "the socket of Leasehold's API")
 	host     = flag.String("host", "127.0.0.1", "the address for clients")
 	port     = flag.Int("port", 8090, "the port for clients")
@@ -45,29 +53,39 @@ func isAbsent(err error) bool {
 
 // ---- Reports
 
-// Size is nil for a read.
 type use struct {
-	Key  string `json:"key"`
-	Size *int64 `json:"size,omitempty"`
+	key      string
+	isUpload bool
 }
 
-var reports = make(chan use, maxReports)
+// Size is nil for a read.
+type report struct {
+	Key  string `json:"key"`
+	Size *int64 `json:"size,omitempty"`
+	at   time.Time
+}
+
+var (
+	// It keeps the reports, the last step of an upload and a deletion apart.
+	lock   sync.Mutex
+	unsent = map[use]report{}
+	// For each use, the number of rounds with its report that are under way or just delivered.
+	recent = map[use]int{}
+)
 
 var api = http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 	Dial: func(_, _ string) (net.Conn, error) { return net.Dial("unix", *sidecar) },
 }}
 
-func report(key string, size *int64) {
-	select {
-	case reports <- use{key, size}:
-	default:
-		log.Printf("too many reports wait; that of %q is lost", key)
-	}
+// Whether Leasehold may have decided without knowing of this use. The caller holds the lock.
+func isUnknown(one use) bool {
+	_, isUnsent := unsent[one]
+	return isUnsent || recent[one] > 0
 }
 
-func isDelivered(batch []use) bool {
+func isDelivered(batch []report) bool {
 	body, _ := json.Marshal(batch)
-	answer, err := api.Post("http://sidecar/v1/caches/blobs/hits", "application/json", bytes.NewReader(body))
+	answer, err := api.Post("http://sidecar/v1/caches/"+*cache+"/hits", "application/json", bytes.NewReader(body))
 	if err != nil {
 		log.Print(err)
 		return false
@@ -79,14 +97,36 @@ func isDelivered(batch []use) bool {
 	return answer.StatusCode != http.StatusServiceUnavailable
 }
 
-func sendReports() {
-	for first := range reports {
-		batch := []use{first}
-		for len(batch) < batchSize && len(reports) > 0 {
-			batch = append(batch, <-reports)
+func sendRound() {
+	lock.Lock()
+	round := unsent
+	unsent = map[use]report{}
+	var reports []report
+	for one, text := range round {
+		recent[one]++
+		reports = append(reports, text)
+	}
+	lock.Unlock()
+	// The latest use is reported last.
+	sort.Slice(reports, func(one, other int) bool { return reports[one].at.Before(reports[other].at) })
+	for start := 0; start < len(reports); start += batchSize {
+		batch := reports[start:]
+		if len(batch) > batchSize {
+			batch = batch[:batchSize]
 		}
 		for !isDelivered(batch) {
 			time.Sleep(time.Second)
+		}
+	}
+	time.AfterFunc(lateCall, func() { release(round) })
+}
+
+func release(round map[use]report) {
+	lock.Lock()
+	defer lock.Unlock()
+	for one := range round {
+		if recent[one]--; recent[one] == 0 {
+			delete(recent, one)
 		}
 	}
 }
@@ -99,14 +139,26 @@ type blob struct {
 	Written time.Time `json:"written"`
 }
 
-func evict(_ http.ResponseWriter, request *http.Request) error {
-	var event struct{ Key string }
+func evict(answer http.ResponseWriter, request *http.Request) error {
+	var event struct{ Key, Why string }
 	if err := json.NewDecoder(request.Body).Decode(&event); err != nil {
 		return err
 	}
-	if err := os.Remove(fileOf(event.Key)); !isAbsent(err) {
+	isRequested := event.Why == "deleted" || event.Why == "cascade"
+	lock.Lock()
+	defer lock.Unlock()
+	if isUnknown(use{event.Key, true}) || (!isRequested && isUnknown(use{event.Key, false})) {
+		answer.WriteHeader(http.StatusConflict)
+		return nil
+	}
+	var size int64
+	if facts, err := os.Lstat(fileOf(event.Key)); err == nil {
+		size = facts.Size()
+	}
+	if err := os.Remove(fileOf(event.Key)); err != nil && !isAbsent(err) {
 		return err
 	}
+	answer.Header().Set("Leasehold-Deleted", fmt.Sprint(size))
 	return nil
 }
 
@@ -149,28 +201,60 @@ func serveBlob(answer http.ResponseWriter, request *http.Request) error {
 		return err
 	}
 	defer file.Close()
-	report(key, nil)
+	lock.Lock()
+	unsent[use{key, false}] = report{key, nil, time.Now()}
+	lock.Unlock()
 	http.ServeContent(answer, request, "", time.Time{}, file)
 	return nil
 }
 
 func store(key string, answer http.ResponseWriter, content io.Reader) error {
-	draft, err := os.CreateTemp(*root, "*.draft")
+	// JSON cannot carry other keys, so Leasehold could never ask for their deletion.
+	if key == "" || !utf8.ValidString(key) || len(filepath.Base(fileOf(key))) > maxNameBytes {
+		http.Error(answer, "the key is empty, too long or not UTF-8", http.StatusBadRequest)
+		return nil
+	}
+	draft, err := os.CreateTemp(*root, "*"+draftSuffix)
 	if err != nil {
 		return err
 	}
 	defer os.Remove(draft.Name())
 	defer draft.Close()
+	if err := syscall.Flock(int(draft.Fd()), syscall.LOCK_EX); err != nil {
+		return err
+	}
 	size, err := io.Copy(draft, content)
 	if err != nil {
 		return err
 	}
+	if err := draft.Sync(); err != nil {
+		return err
+	}
+	lock.Lock()
+	defer lock.Unlock()
 	if err := os.Rename(draft.Name(), fileOf(key)); err != nil {
 		return err
 	}
-	report(key, &size)
+	unsent[use{key, true}] = report{key, &size, time.Now()}
 	answer.WriteHeader(http.StatusCreated)
 	return nil
+}
+
+// A replica that is still writing holds the lock of its draft.
+func removeDeadDrafts() {
+	files, err := os.ReadDir(*root)
+	check(err)
+	for _, file := range files {
+		if !strings.HasSuffix(file.Name(), draftSuffix) {
+			continue
+		}
+		if draft, err := os.Open(filepath.Join(*root, file.Name())); err == nil {
+			if syscall.Flock(int(draft.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) == nil {
+				os.Remove(draft.Name())
+			}
+			draft.Close()
+		}
+	}
 }
 
 // ---- The start
@@ -198,6 +282,10 @@ func main() {
 	check(os.MkdirAll(*root, 0o777))
 	clients, err := net.Listen("tcp", net.JoinHostPort(*host, fmt.Sprint(*port)))
 	check(err)
+	if _, err := net.Dial("unix", *callback); err == nil {
+		log.Fatalf("another server listens on %s: stop that one, or give this one its own sidecar and socket", *callback)
+	}
+	removeDeadDrafts()
 	os.Remove(*callback)
 	socket, err := net.Listen("unix", *callback)
 	check(err)
@@ -207,7 +295,10 @@ func main() {
 	calls.Handle("/evict", handler(evict))
 	calls.Handle("/blobs", handler(list))
 	go func() { check(http.Serve(socket, calls)) }()
-	go sendReports()
+	go func() { check(http.Serve(clients, handler(serveBlob))) }()
 	fmt.Printf("serving http://%s\n", clients.Addr())
-	check(http.Serve(clients, handler(serveBlob)))
+	for {
+		sendRound()
+		time.Sleep(roundPause)
+	}
 }

@@ -13,6 +13,7 @@ from pathlib import Path
 from cache_clients import Ccache
 from cluster import Cluster, Member
 from harness import PKI, Background, Node, Workspace, free_port, leasehold, listens, run, wait_until
+from shipped_servers import CACHE, Files, Reports
 from steady_use import again_after_a_stall, keep_using
 from subscriber_kinds import FileServer
 from subscriber_rows import SideBySideRows
@@ -34,6 +35,14 @@ class SwiftCache(FileServer):
 
 class Table(SideBySideRows, unittest.TestCase):
     kind = SwiftCache
+
+
+class Shipped(Reports, Files, unittest.TestCase):
+    has_callback = False
+
+    def command(self, replica):
+        return [program(), "--root", self.root, "--cache", CACHE, "--name", f"at-{replica.sidecar.name}",
+                "--sidecar", replica.sidecar.api_path, "--port", replica.port]
 
 
 class Site(unittest.TestCase):

@@ -9,7 +9,7 @@ from subscriber_kinds import Handler
 from subscriber_rows import Oracle, names
 from task_pages import fenced, filled
 
-MAX_LINES = 45
+MAX_LINES = 55
 
 
 class PageHandlers(Oracle, unittest.TestCase):
@@ -73,7 +73,8 @@ time.sleep(600)""")
     def test_a_handler_may_answer_409_and_use_send_error(self):
         self.node.start()
         answer = 'return self.send_error(409 if event["key"] == "kept" else 503, "locked")'
-        changes = {'store.delete(event["key"])': answer, "store.list()": "[]", "/run/my-cache/callback.sock": self.socket}
+        (usual,) = (line.strip() for line in page_handlers.handler().splitlines() if "send_response(evict(" in line)
+        changes = {usual: answer, "store.list()": "[]", "/run/my-cache/callback.sock": self.socket}
         server = self.start(filled(page_handlers.handler(), changes) + "listen()")
         for key in ("kept", "failing"):
             self.node.call("PUT", f"/v1/caches/blobs/entries/{key}")

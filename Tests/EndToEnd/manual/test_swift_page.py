@@ -25,7 +25,7 @@ class SwiftPage(unittest.TestCase):
         self.assertIn(textwrap.indent(block, "  "), compiled)
 
     def test_the_example_is_short_enough_to_copy(self):
-        self.assertLessEqual(sum(len(path.read_text().splitlines()) for path in EXAMPLE.iterdir()), 170)
+        self.assertLessEqual(sum(len(path.read_text().splitlines()) for path in EXAMPLE.iterdir()), 175)
 
 
 if __name__ == "__main__":

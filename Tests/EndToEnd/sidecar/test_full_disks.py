@@ -331,5 +331,21 @@ class UnderASnapshot(Shipped):
         self.expect_doctor(1, "freed next to nothing", "snapshots")
 
 
+@needs_namespaces
+class UnderASnapshotWithACallback(UnderASnapshot):
+    """As in the container files: the sidecar measures the disk, and the answers tell what was deleted."""
+
+    def start(self, name, folder):
+        port = free_port()
+        self.node.stop()
+        self.node.caches[0] += f",callback=unix:{self.space}/{name}.sock;disk={folder}"
+        self.node.start()
+        program = self.space.own(Background(self.space, name, [
+            sys.executable, REPOSITORY / "Examples/callback-server", "--sidecar", self.node.api_path,
+            "--callback", self.space / f"{name}.sock", "--port", port, "--root", folder]))
+        self.wait(lambda: listens(port) and f"{folder}: " in self.doctor(), "the measurement of the disk")
+        return program, port
+
+
 if __name__ == "__main__":
     unittest.main()

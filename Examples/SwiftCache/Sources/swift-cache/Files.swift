@@ -20,7 +20,10 @@ struct Files: BlobStore {
     self.root = root
     try FileManager.default.createDirectory(atPath: root, withIntermediateDirectories: true)
     for name in try FileManager.default.contentsOfDirectory(atPath: root) where name.hasSuffix(Self.draftSuffix) {
-      try FileManager.default.removeItem(atPath: "\(root)/\(name)")
+      // A replica that is still writing holds the lock of its draft.
+      guard let draft = Foundation.FileHandle(forReadingAtPath: "\(root)/\(name)") else { continue }
+      if flock(draft.fileDescriptor, LOCK_SH | LOCK_NB) == 0 { unlink("\(root)/\(name)") }
+      try draft.close()
     }
   }
 
@@ -64,10 +67,11 @@ struct Files: BlobStore {
     let draft = FilePath("\(root)/\(UUID())\(Self.draftSuffix)")
     do {
       try await system.withFileHandle(forWritingAt: draft, options: .modifyFile(createIfNecessary: true)) { file in
+        try await file.withUnsafeDescriptor { if flock($0.rawValue, LOCK_EX) != 0 { throw Errno(rawValue: errno) } }
         _ = try await file.withBufferedWriter { try await $0.write(contentsOf: body) }
         try await file.synchronize()
+        try await threads.runIfActive { if rename(draft.string, path) != 0 { throw Errno(rawValue: errno) } }
       }
-      try await threads.runIfActive { if rename(draft.string, path) != 0 { throw Errno(rawValue: errno) } }
     } catch {
       try await system.removeItem(at: draft)
       throw error
