@@ -1,5 +1,5 @@
 # Three members with mutual TLS, and a cache server whose sidecar attaches to them.
-# docs/containers.md has the commands, which also make the Secrets and the ConfigMap cache-server.
+# docs/containers.md has the commands, which also make the Secrets and the ConfigMap callback-server.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: leasehold}
@@ -136,7 +136,9 @@ spec:
           image: leasehold:0.13.0
           args:
             - sidecar
-            - --temporary         # expiry must not wait for a pod that a roll-out has ended
+            - --name=blobs        # the next pod gets the events that have waited for this one
+            - "--cache=blobs:callback=unix:/run/leasehold/callback.sock;disk=/data/blobs;\
+              kinds=pipeline-cancel+confirm-timeout+confirm-resolved"
             - --endpoints=https://leasehold-0.leasehold:2379,https://leasehold-1.leasehold:2379,https://leasehold-2.leasehold:2379
             - --cacert=/tls/ca.crt
             - --cert=/tls/tls.crt
@@ -151,11 +153,12 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: state, mountPath: /var/lib/leasehold}
+            - {name: blobs, mountPath: /data, readOnly: true}   # Leasehold only measures its free space
             - {name: sockets, mountPath: /run/leasehold}
             - {name: tls, mountPath: /tls}
-        - name: server        # put your own server here. It has to report its disk
+        - name: server        # put your own server here
           image: python:3-slim
-          command: [python3, /server/cache-server, --root=/data/blobs, --sidecar=/run/leasehold/api.sock, --host=0.0.0.0]
+          command: [python3, /server/callback-server, --root=/data/blobs, --callback=/run/leasehold/callback.sock, --host=0.0.0.0]
           readinessProbe: {tcpSocket: {port: 8090}}
           resources: {requests: {cpu: 100m, memory: 128Mi}}
           securityContext: {<<: *hardened, runAsUser: 1000}
@@ -167,5 +170,5 @@ spec:
         - {name: blobs, persistentVolumeClaim: {claimName: blobs}}
         - {name: state, emptyDir: {}}
         - {name: sockets, emptyDir: {medium: Memory}}
-        - {name: server, configMap: {name: cache-server}}
+        - {name: server, configMap: {name: callback-server}}
         - {name: tls, secret: {secretName: leasehold-client, optional: true}}    # the server starts without it

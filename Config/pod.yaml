@@ -1,5 +1,5 @@
 # A cache server, and Leasehold as its sidecar. Other pods reach Leasehold's API with TLS.
-# docs/containers.md has the commands, which also make the Secret and the ConfigMap cache-server.
+# docs/containers.md has the commands, which also make the Secret and the ConfigMap callback-server.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: cache}
@@ -18,7 +18,13 @@ data:
       key-file: /tls/tls.key
       trusted-ca-file: /tls/ca.crt
       caches:
-        blobs: {ttl: 7d, size: {high: 80GiB, free: 15%, free-inodes: 5%}}
+        blobs:
+          ttl: 7d
+          size: {high: 80GiB, free: 15%, free-inodes: 5%}
+          callback:
+            socket: unix:/run/leasehold/callback.sock
+            disk: /data/blobs
+            kinds: [pipeline-cancel, confirm-timeout, confirm-resolved]
 ---
 apiVersion: v1
 kind: Service
@@ -76,12 +82,13 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/leasehold}
+            - {name: blobs, mountPath: /data, readOnly: true}   # Leasehold only measures its free space
             - {name: sockets, mountPath: /run/leasehold}
             - {name: config, mountPath: /config}
             - {name: tls, mountPath: /tls}
-        - name: server        # put your own server here. It has to report its disk
+        - name: server        # put your own server here
           image: python:3-slim
-          command: [python3, /server/cache-server, --root=/data/blobs, --sidecar=/run/leasehold/api.sock, --host=0.0.0.0]
+          command: [python3, /server/callback-server, --root=/data/blobs, --callback=/run/leasehold/callback.sock, --host=0.0.0.0]
           readinessProbe: {tcpSocket: {port: 8090}}
           resources: {requests: {cpu: 100m, memory: 128Mi}}
           securityContext: {<<: *hardened, runAsUser: 1000}
@@ -92,7 +99,7 @@ spec:
       volumes:
         - {name: sockets, emptyDir: {medium: Memory}}
         - {name: config, configMap: {name: cache, optional: true}}    # the server starts without Leasehold's files
-        - {name: server, configMap: {name: cache-server}}
+        - {name: server, configMap: {name: callback-server}}
         - {name: tls, secret: {secretName: cache-tls, optional: true}}
   volumeClaimTemplates:
     - metadata: {name: data}

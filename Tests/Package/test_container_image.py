@@ -16,6 +16,12 @@ VOLUMES = ["--volume", "leases:/var/lib/leasehold", "--volume", "sockets:/run/le
 URL = "http://127.0.0.1:8090"
 SIDECAR = "build-cache-leasehold-1"
 UNKNOWN_USER = "4321:4321"
+# What differs in the Compose file of 0.12.
+FORMER_SERVICES = {
+    "leasehold": {"environment": {"LEASEHOLD_CACHE": "blobs:ttl=7d,size=high=100GB;free=25MB;free-inodes=1%"}},
+    "server": {
+        "command": ["python3", "/cache-server", "--root=/var/tmp/blobs", "--sidecar=/run/leasehold/api.sock", "--host=0.0.0.0"],
+        "volumes": ["../Examples/cache-server:/cache-server:ro"]}}
 USUAL_FILE = "/etc/leasehold/leasehold.yaml"
 
 
@@ -211,6 +217,20 @@ class WithDocker(unittest.TestCase):
         self.compose("up --detach --wait")
         self.request("-X", "PUT", "-d", "x")
 
+    def test_a_project_that_ran_the_former_file_keeps_its_blobs_and_is_told_to_forget_the_subscriber(self):
+        self.compose("up --detach --wait", services=FORMER_SERVICES)
+        self.request("-X", "PUT", "-d", "x")
+        wait_until(lambda: re.search("engine-.* is connected", self.doctor()), self.doctor, 20, 1)
+        self.compose("up --detach --wait", services={})
+        self.assertEqual("x", self.request())
+        step = wait_until(lambda: re.search("`(leasehold forget engine-.*?)`", " ".join(self.doctor().split())), self.doctor, 20, 1)
+        self.compose(f"exec -T leasehold {step[1]}")
+        self.wait_until_well()
+        self.assertEqual("x", self.request())
+        self.compose("exec -T leasehold leasehold evict blob")
+        wait_until(lambda: "cached-blob" not in self.compose("exec -T server ls /var/tmp/blobs"), "the deletion", 20, 1)
+        self.wait_until_well()
+
     def test_another_user_and_a_new_installation_on_the_old_leases(self):
         self.compose("up --detach --wait", services={"leasehold": {"user": UNKNOWN_USER}})
         self.request("-X", "PUT", "-d", "x")
@@ -218,8 +238,6 @@ class WithDocker(unittest.TestCase):
         self.compose("down")
         self.docker("volume", "rm", "build-cache_blobs")
         self.compose("up --detach --wait")
-        wait_until(lambda: " is connected" in self.doctor(), self.doctor, 20, 1)
-        self.compose("exec -T leasehold " + re.search("`(leasehold forget .*?)`", self.doctor())[1])
         self.wait_until_well()
         self.compose("exec -T leasehold curl -fsS --unix-socket /run/leasehold/api.sock http://s/health")
 

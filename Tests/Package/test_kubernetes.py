@@ -34,7 +34,7 @@ class Manifests(unittest.TestCase):
     def follow(self, section, file):
         self.addCleanup(self.shell, f"""
             kubectl delete --ignore-not-found -f Config/{file}; kubectl delete --all secret,persistentvolumeclaim
-            kubectl delete --ignore-not-found configmap cache-server; rm -rf leasehold-ca""")
+            kubectl delete --ignore-not-found configmap callback-server; rm -rf leasehold-ca""")
         self.addCleanup(self.save_logs)
         self.shell(section[0][0])
         self.wait_until_all_are_ready(file)

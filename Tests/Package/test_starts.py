@@ -53,7 +53,7 @@ class Containers(unittest.TestCase):
         paste(start)
         # Compose waits only for Leasehold, and on a busy machine the server may be later.
         wait_for_success(self.docker, ["curl", "-sS", f"{SERVER_URL}/absent"])
-        wait_for_line("ls --subscribers", " true ")
+        wait_for_line("ls --subscribers", "callback-blobs@.* true ")
         paste(*build)
         wait_for_line("ls", "^live ")
         # A stall of the machine is a fault while it lasts.
@@ -74,7 +74,7 @@ class Containers(unittest.TestCase):
         wait_for(f"{ask} ls | grep '^live .* bad$'")
         in_checkout(self.docker, f"{compose} up --detach --wait --force-recreate --timeout 1")
         wait_for(f"curl -fsS {SERVER_URL}/used && {ask} evict bad")
-        wait_for(f"curl -sS {SERVER_URL}/bad | grep 404")
+        wait_for(f"curl -sS -w '%{{http_code}}' {SERVER_URL}/bad | grep 404")
         wait_for(f"{ask} doctor && {ask} doctor | grep 'callback.sock; nothing waits'")
         wait_for(f"[ $({ask} ls --subscribers | grep -c callback-) = 1 ]")
 
@@ -92,8 +92,8 @@ class Containers(unittest.TestCase):
         return secrets
 
     def check_pods(self, file, secrets, names):
-        server = {"cache-server": (REPOSITORY / "Examples/cache-server").read_text()}
-        pods = started_pods(self.docker, file, secrets | {"cache-server": server})
+        server = {"callback-server": (REPOSITORY / "Examples/callback-server").read_text()}
+        pods = started_pods(self.docker, file, secrets | {"callback-server": server})
         self.assertEqual(names, [pod.name for pod in pods])
         for pod in pods:
             pod.wait_until_ready()

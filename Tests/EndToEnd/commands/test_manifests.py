@@ -32,7 +32,7 @@ class Pods(unittest.TestCase):
             secret: {key: (self.ca / path).read_text()
                      for key, path in {"ca.crt": "ca.crt", "tls.crt": f"{name}.crt", "tls.key": f"{name}.key"}.items()}
             for secret, name in secrets.items()}
-        files["cache-server"] = {"cache-server": (REPOSITORY / "Examples/cache-server").read_text()}
+        files["callback-server"] = {"callback-server": (REPOSITORY / "Examples/callback-server").read_text()}
         self.manifest = Manifest(self.space, file, hosts, files)
 
     def edit(self, name, old, new):
@@ -76,7 +76,7 @@ class OnePod(Pods):
         self.edit("cache", "ttl: 7d", "ttl: 7")
         wait_until(lambda: "was refused: /config/leasehold.yaml:" in str(self.findings(self.pod)), "the refusal", log=self.pod.log)
         self.assertRegex(self.pod.leasehold("show").stdout, "policy ttl +7d")
-        self.edit("cache", "ttl: 7,", "ttl: 2s,")
+        self.edit("cache", "ttl: 7\n", "ttl: 2s\n")
         wait_until(lambda: re.search("policy ttl +2s", self.pod.leasehold("show").stdout), "the new TTL", log=self.pod.log)
         self.upload(self.pod, "unused")
         self.wait_until_deleted(self.pod, "unused")
@@ -113,8 +113,8 @@ class OnePod(Pods):
         job = {"static_configs": [{"targets": [f"{self.pod.address}:{notes['prometheus.io/port']}"]}]}
         prometheus = self.space.own(Prometheus(self.space, {"pods": job}, prefix=self.manifest.network.inside))
         self.assertEqual(0, self.pod.leasehold("evict", "first").returncode)
-        # The pod has no log, no callback, no attached machine and no revocation list.
-        others = {"ReportsLost", "CallbackFails", "AttachedCertificateExpires", "RevocationListExpires"}
+        # The pod has no log, no attached machine and no revocation list.
+        others = {"ReportsLost", "AttachedCertificateExpires", "RevocationListExpires"}
         wait_until(lambda: lacking_alerts(prometheus) <= others, lambda: f"data for {lacking_alerts(prometheus) - others}", 30, 0.5)
 
 
