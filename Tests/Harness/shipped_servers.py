@@ -7,7 +7,6 @@ import os
 import re
 import signal
 import socket
-import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote, unquote
@@ -20,6 +19,8 @@ CACHE = "team"
 SUFFIX = ".cached-blob"
 BLOB_BYTES = 1_000
 DAY_SECONDS = 86_400
+# A server may open the files of all of them.
+READS_AT_ONCE = 200
 WAITING_REPORTS = 50_000 if SOAK else 2_500
 ODD_KEYS = ["", "%FF", "%C3%BC", "a%20b", "%25", "%00", "../out", "a/../../out", "..", ".hidden", "-x", "k" * 243, "k" * 2_000]
 
@@ -53,11 +54,15 @@ class Replica:
             return answer.status, answer.read()
 
     def read_all(self, keys):
-        """Sends the requests ahead of their answers, which is much quicker. Returns how many have succeeded."""
+        """Returns how many have succeeded."""
+        return sum(self.read_at_once(keys[start:start + READS_AT_ONCE]) for start in range(0, len(keys), READS_AT_ONCE))
+
+    def read_at_once(self, keys):
+        """Sends the requests ahead of their answers, which is much quicker."""
         with socket.create_connection(("127.0.0.1", self.port), patient(60)) as client:
             requests = "".join(f"GET /{key} HTTP/1.1\r\nHost: h\r\n\r\n" for key in keys)
             last = "GET /absent HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"
-            threading.Thread(target=client.sendall, args=[(requests + last).encode()]).start()
+            client.sendall((requests + last).encode())
             return client.makefile("rb").read().count(b"HTTP/1.1 200 ")
 
 

@@ -29,7 +29,7 @@ reactor.listenUNIX("SOCKET", server.Site(Calls()))
 local = worker.LocalWorker("local")
 ask = steps.ShellCommand(command=["PROGRAM", "confirm", "ask", "deploy", "--api=unix:API"], sigtermTime=10)
 BuildmasterConfig = {
-    "workers": [local], "protocols": {}, "buildbotNetUsageData": None, "buildbotURL": "http://127.0.0.1:PORT/",
+    "workers": [local], "protocols": {"null": {}}, "buildbotNetUsageData": None, "buildbotURL": "http://127.0.0.1:PORT/",
     "www": {"port": "tcp:PORT:interface=127.0.0.1"}, "db": {"db_url": "sqlite:///state.sqlite"},
     "schedulers": [schedulers.ForceScheduler(name="force", builderNames=["deploy"])],
     "builders": [util.BuilderConfig(name="deploy", workernames=["local"], factory=util.BuildFactory([ask]))]}
@@ -52,12 +52,12 @@ class Buildbot(unittest.TestCase):
         self.assertEqual(0, done.returncode, done.stdout + done.stderr)
         places = {"SOCKET": socket, "PROGRAM": leasehold(), "API": self.node.api_path, "PORT": self.port}
         (folder / "master.cfg").write_text(filled(MASTER, places))
-        self.master = self.space.own(
+        self.space.own(
             Background(self.space, "master", [*buildbot, "start", "--nodaemon", folder], env=os.environ | modules))
         self.wait(lambda: listens(self.port) and self.api("forceschedulers")["forceschedulers"], "the master's start")
 
     def wait(self, condition, what):
-        return wait_until(condition, what, 60, log=self.master.log)
+        return wait_until(condition, what, 60, log=self.space / "master/twistd.log")
 
     def api(self, path, method=None):
         """The buttons of its page call these methods."""
