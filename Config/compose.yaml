@@ -7,6 +7,7 @@ services:
       # The volumes share the host's disk, where other files could take a large minimum and so empty the cache.
       LEASEHOLD_CACHE: "blobs:ttl=${TTL:-7d},size=high=100GB;free=25MB;free-inodes=1%,\
         callback=unix:/run/leasehold/callback.sock;disk=/var/tmp/blobs;kinds=pipeline-cancel+confirm-timeout+confirm-resolved"
+    group_add: ["101"]      # the group of the server's socket, in case you set another `user`
     read_only: true
     restart: unless-stopped
     volumes:
