@@ -177,6 +177,15 @@ class WithDocker(unittest.TestCase):
     def wait_until_well(self):
         wait_until(lambda: re.fullmatch(r"(✓.*\n?)+", self.doctor()), self.doctor, 20, 1)
 
+    def evict_the_blob(self):
+        """Asks again, because the server keeps a blob until a second after it has reported the upload."""
+        def is_deleted():
+            self.compose("exec -T leasehold leasehold evict blob 2>&1 || true")
+            return "cached-blob" not in self.compose("exec -T server ls /var/tmp/blobs")
+
+        self.assertIn("cached-blob", self.compose("exec -T server ls /var/tmp/blobs"))
+        wait_until(is_deleted, "the deletion", 20, 1)
+
     def request(self, *options):
         return self.docker.shell("curl", "-fsS", "--retry", 30, "--retry-all-errors", "--retry-delay", 1, *options, f"{URL}/blob")
 
@@ -227,18 +236,23 @@ class WithDocker(unittest.TestCase):
         self.compose(f"exec -T leasehold {step[1]}")
         self.wait_until_well()
         self.assertEqual("x", self.request())
-        self.compose("exec -T leasehold leasehold evict blob")
-        wait_until(lambda: "cached-blob" not in self.compose("exec -T server ls /var/tmp/blobs"), "the deletion", 20, 1)
+        self.evict_the_blob()
         self.wait_until_well()
 
     def test_another_user_and_a_new_installation_on_the_old_leases(self):
         self.compose("up --detach --wait", services={"leasehold": {"user": UNKNOWN_USER}})
         self.request("-X", "PUT", "-d", "x")
         self.wait_until_well()
+        self.evict_the_blob()
+        self.request("-X", "PUT", "-d", "x")
+        wait_until(lambda: "live" in self.compose("exec -T leasehold leasehold ls"), "the report", 20, 1)
         self.compose("down")
         self.docker("volume", "rm", "build-cache_blobs")
         self.compose("up --detach --wait")
-        self.wait_until_well()
+        wait_until(lambda: "is empty, although the cache had entries" in self.doctor(), self.doctor, 20, 1)
+        self.request("-X", "PUT", "-d", "x")
+        self.evict_the_blob()
+        self.assertNotIn("✗", self.doctor())
         self.compose("exec -T leasehold curl -fsS --unix-socket /run/leasehold/api.sock http://s/health")
 
 
