@@ -247,7 +247,7 @@ class Disk(RunnerSite):
         self.assertIn("pinned", self.typed("leasehold pin postgres:16"))
         self.assertIn("the stopped container forgotten uses it", self.typed("leasehold why base:latest"))
         self.assertIn("a running job needs it", self.typed("leasehold why _work/app"))
-        self.assertRegex(self.typed("leasehold why typo", check=False), "no cache has typo.*--cache")
+        self.assertRegex(self.typed("leasehold why typo", check=False), "no watched folder has typo.*--cache")
         self.assertRegex(self.typed("leasehold ls"), r"(?s)^actions-runner:\n.*_work/docs.*\ndocker:\n.*node:20")
         caches = {json.loads(line)["cache"] for line in self.typed("leasehold ls --json").splitlines()}
         self.assertEqual({"actions-runner", "docker"}, caches)

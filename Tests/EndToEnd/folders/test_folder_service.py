@@ -72,7 +72,7 @@ class Commands(Folder):
         self.assertTrue(second.entry("d", "second")["pinned"])
         self.write(["first"], root=self.space / "d")
         self.wait(lambda: second.entry("d", "first"), "the same key in both")
-        for name, words in (("first", "more than one cache has first"), ("third", "no cache has third")):
+        for name, words in (("first", "more than one cache has first"), ("third", "no watched folder has third")):
             unclear = self.typed("why", name, check=False)
             self.assertEqual(64, unclear.returncode)
             self.assertRegex(unclear.stderr, f"{words}.*--cache")
