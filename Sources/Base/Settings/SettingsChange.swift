@@ -31,7 +31,8 @@ package struct SettingsChange: Sendable, Equatable {
         compareCaches(current["cache"] ?? [], next["cache"] ?? [])
       } else if Self.meaning(current[name], definition) != Self.meaning(next[name], definition) {
         let isSidecar = name == "cache" || name.hasPrefix("sidecar-")
-        let hasItsPart = keepsSidecar || !isSidecar || (name == "sidecar-callback" && hasSidecars)
+        let isCallbackOfRunningSidecar: Bool = name == "sidecar-callback" && hasSidecars
+        let hasItsPart = keepsSidecar || !isSidecar || isCallbackOfRunningSidecar
         if Self.changeable.contains(name), hasItsPart {
           taken.append(name)
           result[name] = next[name]

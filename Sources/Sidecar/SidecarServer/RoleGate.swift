@@ -30,8 +30,8 @@ package enum RoleGate {
       let asksForConfirmation = request.method == "PUT" && request.path.hasPrefix(ConfirmationsAPI.all + "/")
       let isAboutItself = instance(in: request).map(role.isOwn(instance:)) ?? false
       let isAboutJobsLock = lock(in: request)?.utf8.starts(with: prefixOfWorkersLocks.utf8) ?? false
-      return isReport(request) || asksForConfirmation || ConfirmationsAPI.isOfAsker(request) || isAboutItself
-        || isAboutJobsLock
+      let isAboutQuestion: Bool = asksForConfirmation || ConfirmationsAPI.isOfAsker(request)
+      return isReport(request) || isAboutQuestion || isAboutItself || isAboutJobsLock
     }
   }
 

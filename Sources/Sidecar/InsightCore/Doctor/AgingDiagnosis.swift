@@ -141,8 +141,11 @@ struct AgingDiagnosis {
     let disks = cache.subscribers.compactMap { $0.janitor?.disk }
     if disks.isEmpty {
       // An absent subscriber has a finding of its own, and may be the janitor. So has a callback that cannot measure.
-      let areAllAtWork = cache.subscribers.allSatisfy {
-        $0.isConnected && !$0.isTrial && $0.callback?.disk == nil && $0.callback?.calls?.isAbsence != true
+      let areAllAtWork = cache.subscribers.allSatisfy { subscriber in
+        let isServerAbsent: Bool = subscriber.callback?.calls?.isAbsence == true
+        let isPresent: Bool = subscriber.isConnected && !isServerAbsent
+        let cannotMeasure: Bool = subscriber.callback?.disk != nil
+        return isPresent && !subscriber.isTrial && !cannotMeasure
       }
       guard !cache.subscribers.isEmpty, areAllAtWork,
         checkup.runningMilliseconds > Self.reportMilliseconds
