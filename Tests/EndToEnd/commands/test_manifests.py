@@ -56,9 +56,9 @@ class Pods(unittest.TestCase):
         client = cache_traffic.command("upload", f"http://{pod.address}:{SERVER}", megabytes)
         done = run(*self.manifest.network.inside, *client, timeout=120)
         self.assertEqual(cache_traffic.without_failures(megabytes), json.loads(done.stdout))
-        doctor = pod.leasehold("doctor")
-        self.assertEqual(0, doctor.returncode, doctor.stdout)
-        self.assertRegex(doctor.stdout, f"/data/blobs: .* of {BLOB_MEGABYTES}.0 MiB free")
+        # The last uploads may be ahead of the evictions, and `doctor` is right that the disk is then nearly full.
+        wait_until(lambda: pod.leasehold("doctor").returncode == 0, lambda: pod.leasehold("doctor").stdout, log=pod.log)
+        self.assertRegex(pod.leasehold("doctor").stdout, f"/data/blobs: .* of {BLOB_MEGABYTES}.0 MiB free")
 
     def wait_until_deleted(self, pod, key):
         """A download would be a use."""

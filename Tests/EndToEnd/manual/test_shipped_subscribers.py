@@ -212,6 +212,8 @@ class RedisWithoutReports(unittest.TestCase):
                 self.start()
                 wait_until(lambda: any(subscribers().values()), "the subscription", log=self.consumer.log)
                 self.assertEqual({name: True}, subscribers())
+            # A consumer that is stopped between the adoption of a blob and the report of its use has reported no use.
+            self.node.call("POST", "/v1/caches/ccache/hit/k")
             wait_until(lambda: self.doctor().returncode == 0, lambda: self.doctor().stdout)
 
     def test_it_objects_to_each_policy_without_lasting_idle_times(self):
