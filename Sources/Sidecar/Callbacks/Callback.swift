@@ -7,7 +7,7 @@ import Primitives
 import Synchronization
 
 /// Calls one server, for the evictions of a cache or for the events of a CI engine. `CallbackState` decides, and this actor carries
-/// out its actions: each in a task of its own, whose result is the next event.
+/// out its actions. The result of each action is the next event.
 package actor Callback {
   /// A temporary machine that has been away for so long does not return.
   private static let temporaryPatienceMilliseconds: Int64 = 120_000
@@ -30,6 +30,8 @@ package actor Callback {
   private var listing: Task<Void, Never>?
   private var waitingReader: CheckedContinuation<Bool, Never>?
   private var isStopped: Bool = false
+  /// The answers that have arrived outside the actor. One task takes all that are there.
+  private let arrivals: Mutex<[CallbackEvent]> = Mutex([])
 
   /// `onRetirement` gets each former name that has no events left.
   package init(
@@ -70,7 +72,7 @@ package actor Callback {
   }
 
   @discardableResult
-  private func spawn(_ body: @escaping @Sendable (isolated Callback) async -> Void) -> Task<Void, Never> {
+  private nonisolated func spawn(_ body: @escaping @Sendable (isolated Callback) async -> Void) -> Task<Void, Never> {
     Task.detached(executorPreference: site.executor) { await body(self) }
   }
 
@@ -85,7 +87,7 @@ package actor Callback {
   private func carryOut(_ action: CallbackAction) {
     switch action {
     case .confirm(let sequences, let name): spawn { await $0.confirm(sequences, as: name) }
-    case .call(let call, let ticket): spawn { await $0.make(call, ticket) }
+    case .call(let call, let ticket): begin(call, ticket)
     case .send(let round, let name): spawn { $0.step(.sent(await $0.send(round, as: name), name: name)) }
     case .subscribe(let name): subscribe(name)
     case .resubscribe(let name): streams[name]?.cancel()
@@ -108,6 +110,23 @@ package actor Callback {
     do { step(.confirmed(areDue: try await site.link.areDue(sequences, for: name))) } catch {
       note(error)
       step(.confirmed(areDue: nil))
+    }
+  }
+
+  private func begin(_ call: Call, _ ticket: Int) {
+    let isSent: Bool =
+      call.deletion != nil && server.postAtOnce(deletion: call) { self.arrive(.called(ticket: ticket, $0)) }
+    if !isSent { spawn { await $0.make(call, ticket) } }
+  }
+
+  private nonisolated func arrive(_ event: CallbackEvent) {
+    let isFirst: Bool = arrivals.withLock { events in
+      events.append(event)
+      return events.count == 1
+    }
+    guard isFirst else { return }
+    spawn { own in
+      for event in own.arrivals.withLock({ exchange(&$0, with: []) }) { own.step(event) }
     }
   }
 

@@ -9,6 +9,8 @@ package protocol CalledServer: Sendable {
   func look() async -> SocketLook
   /// It is sent only once, because a second try needs a new confirmation. `onConnection` is called just before that.
   func post(_ call: Call, onConnection: (@Sendable () async -> Void)?) async -> CallOutcome
+  /// Like `post`, over a connection that an earlier deletion has left open. Returns false, and sends nothing, if there is none.
+  func postAtOnce(deletion call: Call, then take: @escaping @Sendable (CallOutcome) -> Void) -> Bool
   /// `take` gets the parts of a list, and returns whether to read on.
   func list(_ cache: String, take: @Sendable (ByteBuffer) async -> Bool) async -> BlobListing.Ending
 }
@@ -19,6 +21,7 @@ package struct ServerCalls: CalledServer {
   private static let maxAnswerBytes = 1 << 20
   /// Servers wait longer, so they do not close a connection that is about to be used.
   private static let idleMilliseconds: Int64 = 500
+  private static let headers: [(name: String, value: String)] = [("Content-Type", "application/json")]
 
   private let socket: ServerSocket
   private let evictions: WebClient
@@ -45,14 +48,19 @@ package struct ServerCalls: CalledServer {
     defer { if call.deletion == nil { engine.giveBack(client) } }
     do {
       let answer = try await client.send(
-        "POST", call.path, headers: [("Content-Type", "application/json")], body: ByteBuffer(bytes: call.body),
-        isIdempotent: false, onConnection: onConnection)
+        "POST", call.path, headers: Self.headers, body: ByteBuffer(bytes: call.body), isIdempotent: false,
+        onConnection: onConnection)
       return .answered(ServerAnswer(answer))
     } catch {
-      switch error {
-      case .unreachable(let reason, _): return .refused(reason: reason)
-      case .unanswered: return .unanswered
-      case .interrupted, .malformed, .tooLong, .cancelled: return .broken(reason: error.description)
+      return CallOutcome(error)
+    }
+  }
+
+  package func postAtOnce(deletion call: Call, then take: @escaping @Sendable (CallOutcome) -> Void) -> Bool {
+    evictions.sendAtOnce("POST", call.path, headers: Self.headers, body: ByteBuffer(bytes: call.body)) { result in
+      switch result {
+      case .success(let answer): take(.answered(ServerAnswer(answer)))
+      case .failure(let failure): take(CallOutcome(failure))
       }
     }
   }
@@ -99,6 +107,16 @@ private final class EngineConnections: Sendable {
     state.withLock { state in
       state.openCalls -= 1
       if state.openCalls == 0 { state.kept = client }
+    }
+  }
+}
+
+extension CallOutcome {
+  fileprivate init(_ failure: WebFailure) {
+    switch failure {
+    case .unreachable(let reason, _): self = .refused(reason: reason)
+    case .unanswered: self = .unanswered
+    case .interrupted, .malformed, .tooLong, .cancelled: self = .broken(reason: failure.description)
     }
   }
 }

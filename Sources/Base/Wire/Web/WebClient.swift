@@ -74,11 +74,30 @@ package final class WebClient: Sendable {
       let outcome = await connection.send(request)
       guard case .failed(.interrupted, hasBegun: false) = outcome, !Task.isCancelled,
         isIdempotent ?? Self.idempotentMethods.contains(method)
-      else { return try finish(outcome, on: connection) }
+      else { return try finish(outcome, on: connection).get() }
     }
     let connection = try await connect()
     await onConnection?()
-    return try finish(await connection.send(request), on: connection)
+    return try finish(await connection.send(request), on: connection).get()
+  }
+
+  /// Sends a request over a connection that is open and idle, and only once. Returns false, and sends nothing, if there is no
+  /// such connection. Unlike `send`, it needs no task, which costs a sixth of a small exchange on a Unix socket.
+  package func sendAtOnce(
+    _ method: String, _ target: String, headers: [(name: String, value: String)], body: ByteBuffer,
+    then take: @escaping @Sendable (Result<WebAnswer, WebFailure>) -> Void
+  ) -> Bool {
+    guard turns.takeIfFree() else { return false }
+    guard let connection = takeIdle() else {
+      turns.giveBack()
+      return false
+    }
+    connection.start(request(method, target, headers, body)) { outcome in
+      let result: Result<WebAnswer, WebFailure> = self.finish(outcome, on: connection)
+      self.turns.giveBack()
+      take(result)
+    }
+    return true
   }
 
   /// Sends `GET` over a connection of its own, and passes each part of the answer to `take`, until that returns false. The
@@ -91,14 +110,12 @@ package final class WebClient: Sendable {
     let (parts, arrivals) = AsyncStream.makeStream(of: Result<WebAnswer, WebFailure>.self)
     var request = request("GET", target, headers, ByteBuffer())
     request.onPart = { arrivals.yield(.success($0)) }
-    connection.channel.eventLoop.execute { [request] in
-      connection.exchange.value.start(request) { outcome in
-        switch outcome {
-        case .answered(let rest, _): arrivals.yield(.success(rest))
-        case .failed(let failure, _): arrivals.yield(.failure(failure))
-        }
-        arrivals.finish()
+    connection.start(request) { outcome in
+      switch outcome {
+      case .answered(let rest, _): arrivals.yield(.success(rest))
+      case .failed(let failure, _): arrivals.yield(.failure(failure))
       }
+      arrivals.finish()
     }
     for await part in parts {
       guard await take(try part.get()) else { return }
@@ -124,12 +141,12 @@ package final class WebClient: Sendable {
       head: head, body: body, answerTimeout: limits.answerTimeout, maxAnswerBytes: limits.maxAnswerBytes)
   }
 
-  private func finish(_ outcome: WebOutcome, on connection: WebConnection) throws(WebFailure) -> WebAnswer {
+  private func finish(_ outcome: WebOutcome, on connection: WebConnection) -> Result<WebAnswer, WebFailure> {
     switch outcome {
     case .answered(let answer, let isReusable):
       if isReusable { idle.withLock { $0.append(connection) } }
-      return answer
-    case .failed(let failure, _): throw Task.isCancelled ? .cancelled : failure
+      return .success(answer)
+    case .failed(let failure, _): return .failure(Task.isCancelled ? .cancelled : failure)
     }
   }
 
@@ -222,12 +239,16 @@ struct WebConnection: Sendable {
 
   func close() { channel.close(promise: nil) }
 
+  /// Calls `finish` exactly once, on the connection's event loop.
+  func start(_ request: WebRequest, _ finish: @escaping @Sendable (WebOutcome) -> Void) {
+    if channel.eventLoop.inEventLoop { return exchange.value.start(request, finish) }
+    channel.eventLoop.execute { exchange.value.start(request, finish) }
+  }
+
   /// Waits for the end of the exchange. Closes the connection when the task is cancelled.
   func send(_ request: WebRequest) async -> WebOutcome {
     await withTaskCancellationHandler {
-      await withCheckedContinuation { continuation in
-        channel.eventLoop.execute { exchange.value.start(request) { continuation.resume(returning: $0) } }
-      }
+      await withCheckedContinuation { continuation in start(request) { continuation.resume(returning: $0) } }
     } onCancel: {
       close()
     }

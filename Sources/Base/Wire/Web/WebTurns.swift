@@ -17,8 +17,18 @@ final class WebTurns: Sendable {
 
   init(count: Int) { state = Mutex(State(free: count)) }
 
+  /// Returns false if the caller would have to wait.
+  func takeIfFree() -> Bool {
+    state.withLock { state in
+      guard state.free > 0 else { return false }
+      state.free -= 1
+      return true
+    }
+  }
+
   /// Waits for a turn. Returns false if the task is cancelled in the meantime.
   func take() async -> Bool {
+    if !Task.isCancelled, takeIfFree() { return true }
     let id = state.withLock { state in
       state.lastID += 1
       return state.lastID

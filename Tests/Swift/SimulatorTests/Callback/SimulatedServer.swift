@@ -98,6 +98,12 @@ final class SimulatedServer: @unchecked Sendable {
       return outcome
     }
 
+    func postAtOnce(deletion call: Call, then take: @escaping @Sendable (CallOutcome) -> Void) -> Bool {
+      let hasIdleConnection = call.sequence.isMultiple(of: 2)
+      if hasIdleConnection { Task { take(await post(call, onConnection: nil)) } }
+      return hasIdleConnection
+    }
+
     func list(_ cache: String, take: @Sendable (ByteBuffer) async -> Bool) async -> BlobListing.Ending {
       guard !sidecar.isStopped, [.quick, .slow, .moody].contains(server.presentMood()) else { return .notBegun }
       _ = await take(ByteBuffer(string: "[]"))
