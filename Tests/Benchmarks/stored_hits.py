@@ -13,13 +13,15 @@ import servers
 sys.path.append(str(Path(__file__).resolve().parents[1] / "Harness"))
 
 from cluster import Cluster
-from harness import Workspace, total
+from gateway_client import GatewayClient
+from harness import Workspace, total, wait_until
 
 KEYS = 10_000
 KEYS_A_REQUEST = 100
 HITS_A_SECOND = 20_000
 SECONDS = 300
 QUICK_SECONDS = 30
+WARM_SECONDS = 10
 SINGLE_HITS = 5_000
 PATH = "/v1/caches/blobs"
 
@@ -44,6 +46,16 @@ class Site:
 
     def store_bytes(self):
         return max(total(member.metrics(), "etcd_mvcc_db_total_size_in_use_in_bytes") for member in self.members)
+
+    def compacted_bytes(self):
+        """The size without the history, which every shipped configuration compacts."""
+        gateway = GatewayClient(self.members[0])
+        revision = int(gateway.ask("/v3/kv/range", {"key": "AA=="})["header"]["revision"])
+        gateway.ask("/v3/kv/compaction", {"revision": revision, "physical": True})
+        wait_until(
+            lambda: all(total(member.metrics(), "etcd_debugging_mvcc_compact_revision") >= revision for member in self.members),
+            "the compaction at all members")
+        return total(self.members[0].metrics(), "etcd_mvcc_db_total_size_in_use_in_bytes")
 
 
 class Connection:
@@ -90,14 +102,22 @@ def run(context):
     seconds = QUICK_SECONDS if context.quick else SECONDS
     builds = [context.leasehold, *context.other_builds]
     with contextlib.ExitStack() as stack:
-        sites = [stack.enter_context(contextlib.closing(Site(build))) for build in builds]
-        pour_hits(sites, 2)
-        before = [(site.cpu_seconds(), site.store_bytes()) for site in sites]
+        # The rounds run at the same time, like the builds.
+        sites = [stack.enter_context(contextlib.closing(Site(build))) for build in builds for _ in range(context.rounds)]
+        pour_hits(sites, WARM_SECONDS)
+        sizes = [site.compacted_bytes() for site in sites]
+        times = [site.cpu_seconds() for site in sites]
         pour_hits(sites, seconds)
-        after = [(site.cpu_seconds(), site.store_bytes()) for site in sites]
-        print(f"Three members take {HITS_A_SECOND:,} hits a second on {KEYS:,} keys, {KEYS_A_REQUEST} in a request, "
-              f"for {seconds} s.\n")
-        print("| program | CPU of all members | growth of the store | a single hit within its window, median |\n|---|---|---|---|")
-        for build, (cpu, size), (later_cpu, later_size), single in zip(builds, before, after, single_hit_microseconds(sites)):
-            print(f"| {build} | {later_cpu - cpu:.1f} s | {later_size - size:,.0f} B | {single:.0f} µs |")
+        columns = [
+            [site.cpu_seconds() - before for site, before in zip(sites, times)],
+            [site.store_bytes() - before for site, before in zip(sites, sizes)],
+            [site.compacted_bytes() - before for site, before in zip(sites, sizes)],
+            single_hit_microseconds(sites)]
+    print(f"Three members take {HITS_A_SECOND:,} hits a second on {KEYS:,} keys, {KEYS_A_REQUEST} in a request, for {seconds} s.\n")
+    print("| program | CPU of all members | growth of the store | the same after a compaction | a single hit within its window |")
+    print("|---|---|---|---|---|")
+    for place, build in enumerate(builds):
+        cpu, growth, lasting, single = (
+            statistics.median(column[place * context.rounds:(place + 1) * context.rounds]) for column in columns)
+        print(f"| {build} | {cpu:.1f} s | {growth:,.0f} B | {lasting:,.0f} B | {single:.0f} µs |")
     print()

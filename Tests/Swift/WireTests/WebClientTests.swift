@@ -157,6 +157,33 @@ import Wire
     }
   }
 
+  @Test("A request without a task needs an idle connection, and is never sent twice")
+  func sendingAtOnce() async throws {
+    var limits = WebClient.Limits()
+    limits.maxConnections = 1
+    let script: @Sendable (ScriptedServer.Request) -> ScriptedServer.Step = {
+      $0.request < 2 ? .send(ScriptedServer.answer("x")) : .close()
+    }
+    try await withServer(script, limits: limits) { server, client in
+      func status() async -> Result<Int, WebFailure>? {
+        await withCheckedContinuation { continuation in
+          let isSent = client.sendAtOnce("GET", "/", headers: [], body: ByteBuffer()) {
+            continuation.resume(returning: $0.map(\.status))
+          }
+          if !isSent { continuation.resume(returning: nil) }
+        }
+      }
+      #expect(await status() == nil)
+      _ = try await text(client)
+      #expect(await status() == .success(200))
+      let interrupted = await status()
+      #expect(throws: WebFailure.self) { try interrupted?.get() }
+      #expect(await status() == nil)
+      #expect(server.requests.count == 3)
+      #expect(try await text(client) == "x")
+    }
+  }
+
   @Test("An unused connection is closed after a while")
   func idleConnection() async throws {
     var limits = WebClient.Limits()
