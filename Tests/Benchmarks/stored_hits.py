@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 
 import servers
+import tools
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "Harness"))
 
@@ -22,6 +23,8 @@ HITS_A_SECOND = 20_000
 SECONDS = 300
 QUICK_SECONDS = 30
 WARM_SECONDS = 10
+# The size follows a compaction only with the next commit of the storage, which comes within this time.
+SETTLING_SECONDS = 15
 SINGLE_HITS = 5_000
 PATH = "/v1/caches/blobs"
 
@@ -55,7 +58,8 @@ class Site:
         wait_until(
             lambda: all(total(member.metrics(), "etcd_debugging_mvcc_compact_revision") >= revision for member in self.members),
             "the compaction at all members")
-        return total(self.members[0].metrics(), "etcd_mvcc_db_total_size_in_use_in_bytes")
+        time.sleep(SETTLING_SECONDS)
+        return self.store_bytes()
 
 
 class Connection:
@@ -97,27 +101,32 @@ def single_hit_microseconds(sites):
     return [statistics.median(own) * 1e6 for own in times]
 
 
-def run(context):
-    os.environ["LEASEHOLD"] = context.leasehold
-    seconds = QUICK_SECONDS if context.quick else SECONDS
-    builds = [context.leasehold, *context.other_builds]
+def measure(builds, seconds):
+    """For each build: the CPU time, the growth of the store with and without its history, and the time of a single hit."""
     with contextlib.ExitStack() as stack:
-        # The rounds run at the same time, like the builds.
-        sites = [stack.enter_context(contextlib.closing(Site(build))) for build in builds for _ in range(context.rounds)]
+        sites = [stack.enter_context(contextlib.closing(Site(build))) for build in builds]
         pour_hits(sites, WARM_SECONDS)
         sizes = [site.compacted_bytes() for site in sites]
         times = [site.cpu_seconds() for site in sites]
         pour_hits(sites, seconds)
-        columns = [
+        figures = list(zip(
             [site.cpu_seconds() - before for site, before in zip(sites, times)],
             [site.store_bytes() - before for site, before in zip(sites, sizes)],
             [site.compacted_bytes() - before for site, before in zip(sites, sizes)],
-            single_hit_microseconds(sites)]
+            single_hit_microseconds(sites)))
+    tools.say(f"a round: {figures}")
+    return figures
+
+
+def run(context):
+    os.environ["LEASEHOLD"] = context.leasehold
+    seconds = QUICK_SECONDS if context.quick else SECONDS
+    builds = [context.leasehold, *context.other_builds]
+    rounds = [measure(builds, seconds) for _ in range(context.rounds)]
     print(f"Three members take {HITS_A_SECOND:,} hits a second on {KEYS:,} keys, {KEYS_A_REQUEST} in a request, for {seconds} s.\n")
     print("| program | CPU of all members | growth of the store | the same after a compaction | a single hit within its window |")
     print("|---|---|---|---|---|")
-    for place, build in enumerate(builds):
-        cpu, growth, lasting, single = (
-            statistics.median(column[place * context.rounds:(place + 1) * context.rounds]) for column in columns)
+    for build, figures in zip(builds, zip(*rounds)):
+        cpu, growth, lasting, single = map(statistics.median, zip(*figures))
         print(f"| {build} | {cpu:.1f} s | {growth:,.0f} B | {lasting:,.0f} B | {single:.0f} µs |")
     print()
