@@ -1,5 +1,6 @@
 import BoltFormat
 import Primitives
+import ShortForm
 import Testing
 
 /// A file in memory.
@@ -79,7 +80,7 @@ struct BoltFileTests {
     }
   }
 
-  @Test("reads back as it was written, with pages of any size", arguments: 0..<60 as Range<UInt64>)
+  @Test("reads back as it was written, with pages of any size", .long, arguments: 0..<60 as Range<UInt64>)
   func roundTrip(seed: UInt64) throws {
     let content = Self.random(seed: seed)
     let read = try Self.read(Self.file(of: content, pageBytes: 1024 << (seed % 7)))
@@ -106,7 +107,7 @@ struct BoltFileTests {
     #expect(throws: BoltFailure.notBolt) { try Self.read([]) }
   }
 
-  @Test("is read or refused after any damage, and never crashes the reader", arguments: 0..<40 as Range<UInt64>)
+  @Test("is read or refused after any damage, and never crashes the reader", .long, arguments: 0..<40 as Range<UInt64>)
   func damage(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let sound = Self.file(of: Self.random(seed: seed + 100), pageBytes: 1024)

@@ -1,10 +1,11 @@
 import CacheSidecar
 import Primitives
+import ShortForm
 import SidecarCore
 import Testing
 
 @Suite struct TTLChangeTests {
-  @Test("A shorter TTL reaches all entries although the store fails on the way", arguments: [12, 14, 17])
+  @Test("A shorter TTL reaches all entries although the store fails on the way", .long, arguments: [12, 14, 17])
   func failingStore(afterSteps steps: Int) async throws {
     let fixture = try await EntryFixture("c:ttl=1h,window=1s,jitter=0")
     _ = await fixture.perform((0..<6_000).map { (Bytes("k\($0)"), .hit) })

@@ -1,5 +1,6 @@
 import CoordinationCore
 import Primitives
+import ShortForm
 import Testing
 
 @Suite("The guard of a command")
@@ -95,7 +96,8 @@ struct CommandGuardTests {
     #expect(world.processes.count == 2)
   }
 
-  @Test("In random orders of events, no process outlives its deadline, is killed before it, or gets a request twice")
+  @Test(
+    "In random orders of events, no process outlives its deadline, is killed before it, or gets a request twice", .long)
   func randomOrders() throws {
     var kills = 0
     var requests = 0

@@ -3,7 +3,7 @@ import Testing
 
 /// In seeded simulations (`ElectionModel`) there are never two leaders, and always one again.
 @Suite("Coordination: elections under faults") struct ElectionModelTests {
-  @Test("Under message loss, pauses and skewed clocks there is one leader at a time, and tokens grow")
+  @Test("Under message loss, pauses and skewed clocks there is one leader at a time, and tokens grow", .long)
   func neverTwo() {
     let seedCount: UInt64 = ShortForm.choose(4, otherwise: 40)
     var tenures = 0

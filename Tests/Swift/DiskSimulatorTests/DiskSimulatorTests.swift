@@ -4,7 +4,7 @@ import SidecarCore
 import Testing
 
 /// `SIMULATOR_SEEDS=2000` runs that many seeds, and `SIMULATOR_SEED=…` repeats one.
-@Suite struct DiskSimulatorTests {
+@Suite(.long) struct DiskSimulatorTests {
   private static let defaultSeeds: UInt64 = 60
   /// In these, the entries of a locked folder must not use up the `emit-rate` while its neighbour could make room.
   private static let seedsWithLockAndRate: [UInt64] = [115, 162]

@@ -1,7 +1,8 @@
+import ShortForm
 import Testing
 
 /// Both halves of the job in a cache that is full: no upload fails, and no more blobs go than the disk needs.
-@Suite struct FullCacheTests {
+@Suite(.long) struct FullCacheTests {
   /// The server sends `deleted` with an odd seed. `left` is the least share of this owner's blobs that must be left, and
   /// `without` the same without `deleted`.
   private func check(

@@ -1,8 +1,9 @@
 import Primitives
+import ShortForm
 import SpaceRule
 import Testing
 
-@Suite struct LedgerTests {
+@Suite(.long) struct LedgerTests {
   @Test("The table of keys behaves like a dictionary, also across its packings")
   func table() {
     var random = SeededGenerator(seed: 1)

@@ -1,9 +1,10 @@
 import DeliveryCore
 import JanitorCore
 import Primitives
+import ShortForm
 import Testing
 
-@Suite struct ReportQueueTests {
+@Suite(.long) struct ReportQueueTests {
   private func keys(_ prefix: String) -> [Bytes] { (100..<200).map { Bytes("\(prefix)\($0)") } }
 
   private func keys(in request: JanitorRequest) -> [Bytes] {

@@ -3,7 +3,7 @@ import ShortForm
 import Testing
 
 /// `SIMULATOR_SEEDS=200` runs that many seeds, and `SIMULATOR_SEED=…` repeats one.
-@Suite struct ServerDiskTests {
+@Suite(.long) struct ServerDiskTests {
   private static let hour = 3_600
   /// The shipped server lets an upload wait so long for room.
   private static let uploadPatienceSeconds = 20

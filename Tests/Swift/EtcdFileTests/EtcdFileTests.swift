@@ -3,6 +3,7 @@ import EtcdFile
 import Foundation
 import Keyspace
 import Primitives
+import ShortForm
 import StateMachine
 import TestSupport
 import Testing
@@ -96,7 +97,7 @@ struct EtcdFileTests {
     }
   }
 
-  @Test("does not crash the reader when it is forged", arguments: 0..<20 as Range<UInt64>)
+  @Test("does not crash the reader when it is forged", .long, arguments: 0..<20 as Range<UInt64>)
   func forged(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var sound = try Buckets(Self.state(seed: 6, steps: 100).etcdFile())

@@ -1,5 +1,6 @@
 import FolderCore
 import FolderIO
+import ShortForm
 import Synchronization
 import Testing
 
@@ -54,7 +55,8 @@ import Testing
       Retention(now: entry.times.changed, recording: .daily).idleMilliseconds(of: entry) < FileTimes.dayMilliseconds)
   }
 
-  @Test("Several threads find what one finds, also in a folder of several batches", arguments: ["file", "depth=2"])
+  @Test(
+    "Several threads find what one finds, also in a folder of several batches", .long, arguments: ["file", "depth=2"])
   func threads(unit: String) throws {
     let tree = try Tree(
       """

@@ -1,6 +1,7 @@
 import FolderCore
 import FolderIO
 import Foundation
+import ShortForm
 import TestSupport
 import Testing
 import ToolProfiles
@@ -61,7 +62,9 @@ import ToolProfiles
     }
   }
 
-  @Test("Each entry takes exactly its own paths along, and the rest stays for good", arguments: Profile.all.map(\.name))
+  @Test(
+    "Each entry takes exactly its own paths along, and the rest stays for good", .long,
+    arguments: Profile.all.map(\.name))
   func listing(tool: String) async throws {
     let tree = try Tree(":")
     let keys = try build(tool, in: tree)
@@ -77,7 +80,8 @@ import ToolProfiles
   }
 
   @Test(
-    "With any folder of a cache as the root, no entry is less than a whole part", arguments: Profile.all.map(\.name))
+    "With any folder of a cache as the root, no entry is less than a whole part", .long,
+    arguments: Profile.all.map(\.name))
   func rootInside(tool: String) throws {
     let tree = try Tree(":")
     let keys = try build(tool, in: tree)

@@ -1,5 +1,6 @@
 import Keyspace
 import Primitives
+import ShortForm
 import TestSupport
 import Testing
 
@@ -239,7 +240,7 @@ struct ModelTests {
     do { return .success(try body()) } catch let error as KeyspaceError { return .failure(error) }
   }
 
-  @Test("A tree of many keys grows, shrinks and keeps its order", arguments: 1...4)
+  @Test("A tree of many keys grows, shrinks and keeps its order", .long, arguments: 1...4)
   func manyKeys(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     var trial = Trial()

@@ -1,5 +1,6 @@
 import Foundation
 import LeaseholdClient
+import ShortForm
 import Synchronization
 import TestSupport
 import Testing
@@ -9,7 +10,7 @@ import Testing
   private static let markVariable = "TEST_MANY_PIPELINES_MARK"
 
   /// The limit holds for a whole process, so this test starts itself again in a new one.
-  @Test("2,000 pipelines run under a limit of 1,024 open files, and each gets only its own cancel")
+  @Test("2,000 pipelines run under a limit of 1,024 open files, and each gets only its own cancel", .long)
   func underLimitOfFiles() async throws {
     var environment = ProcessInfo.processInfo.environment
     if let mark = environment[Self.markVariable] {

@@ -1,5 +1,6 @@
 import Leases
 import Primitives
+import ShortForm
 import Testing
 
 /// Leases that stay when they are due, beside others that end by themselves.
@@ -57,7 +58,7 @@ struct KeptLeaseTests {
   }
 
   /// Compares with all leases in a dictionary, while the clock advances, stands and jumps.
-  @Test("are found whatever happened to them", arguments: 0..<8 as Range<UInt64>)
+  @Test("are found whatever happened to them", .long, arguments: 0..<8 as Range<UInt64>)
   func model(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var table = LeaseTable()

@@ -1,5 +1,6 @@
 import Leases
 import Primitives
+import ShortForm
 import Testing
 
 /// Compares the table with a dictionary that is searched completely. Both must agree after thousands of random
@@ -33,7 +34,7 @@ struct LeaseTableModelTests {
     }
   }
 
-  @Test("answers the same, step by step", arguments: 0..<12 as Range<UInt64>)
+  @Test("answers the same, step by step", .long, arguments: 0..<12 as Range<UInt64>)
   func sameAnswers(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var table = LeaseTable()

@@ -1,6 +1,7 @@
 import LogFormat
 import LogStorage
 import Primitives
+import ShortForm
 import TestSupport
 import Testing
 
@@ -193,7 +194,7 @@ private func checkRecovery(_ disk: SimulatedDisk, _ progress: Progress, _ label:
   again.close()
 }
 
-@Suite("Simulated crash at every step of the log")
+@Suite("Simulated crash at every step of the log", .long)
 struct CrashSimulationTests {
   @Test("The workload covers new segments, an invalid log and removals")
   func workloadCoversAll() throws {

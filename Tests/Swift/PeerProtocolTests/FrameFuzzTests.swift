@@ -1,6 +1,7 @@
 import PeerProtocol
 import Primitives
 import Raft
+import ShortForm
 import Testing
 
 /// For any input the decoder returns a frame, asks for more bytes, or throws an error.
@@ -33,7 +34,7 @@ import Testing
     return (bytes[4], Array(bytes[5..<bytes.count - 4]))
   }
 
-  @Test("Random payloads of every type decode to their values")
+  @Test("Random payloads of every type decode to their values", .long)
   func randomPayloads() throws {
     var random = RandomFrames(seed: 1)
     var types: Set<UInt8> = []
@@ -46,7 +47,7 @@ import Testing
     #expect(types == Set(PeerFrameType.allCases.map(\.rawValue)))
   }
 
-  @Test("Random bytes are an error, or a frame of their type that is the same when it is sent on")
+  @Test("Random bytes are an error, or a frame of their type that is the same when it is sent on", .long)
   func randomBytes() throws {
     var random = RandomFrames(seed: 1)
     for type in PeerFrameType.allCases {

@@ -2,6 +2,7 @@ import NIOCore
 import PeerProtocol
 import PeerTransport
 import Primitives
+import ShortForm
 import TestSupport
 import Testing
 
@@ -48,7 +49,8 @@ import Testing
     }
   }
 
-  @Test("A snapshot arrives whole", arguments: [0, 1, 1_000, Limits.snapshotChunkBytes, 20_000_000], [true, false])
+  @Test(
+    "A snapshot arrives whole", .long, arguments: [0, 1, 1_000, Limits.snapshotChunkBytes, 20_000_000], [true, false])
   func whole(count: Int, tls: Bool) async throws {
     let source = MemorySource(count, seed: 3, knowsSize: tls)
     let recorder = Recorder()
@@ -60,7 +62,7 @@ import Testing
     #expect(offer.mark == [4, 2] && offer.byteCount == (tls ? UInt64(count) : nil))
   }
 
-  @Test("An interrupted transfer resumes at its position", arguments: 0..<6 as Range<UInt64>)
+  @Test("An interrupted transfer resumes at its position", .long, arguments: 0..<6 as Range<UInt64>)
   func cuts(seed: UInt64) async throws {
     var random = SeededGenerator(seed: seed)
     let source = MemorySource(3_000_000, seed: seed)

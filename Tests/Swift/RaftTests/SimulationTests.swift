@@ -9,7 +9,9 @@ struct SimulationTests {
     ProcessInfo.processInfo.environment[name].flatMap(UInt64.init) ?? value
   }
 
-  @Test("Raft stays safe under faults and makes progress after them", arguments: [1, 3, 5]) func faults(voters: Int) {
+  @Test("Raft stays safe under faults and makes progress after them", .long, arguments: [1, 3, 5]) func faults(
+    voters: Int
+  ) {
     let first = Self.setting("RAFT_FIRST_SEED", default: 1)
     let count = Self.setting("RAFT_SEEDS", default: ShortForm.choose(10, otherwise: 100))
     var sum = Cluster.Counts()

@@ -58,7 +58,7 @@ import Testing
     #expect(refusal("--log-outputs=default,stderr") == "--log-outputs: 'default' cannot be combined with others")
     #expect(
       refusal("--log-outputs=systemd/journal")
-        == "--log-outputs: 'systemd/journal' is not offered: systemd takes what goes to stderr")
+        == "--log-outputs: 'systemd/journal' is not offered: systemd takes what is written to stderr")
     #expect(refusal("--log-format=xml") == "--log-format 'xml' is neither console nor json")
     #expect(refusal("--logger=capnslog") == "--logger 'capnslog' is not zap, and there is no other")
   }

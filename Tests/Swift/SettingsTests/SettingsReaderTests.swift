@@ -1,4 +1,5 @@
 import LeaseholdSettings
+import ShortForm
 import Testing
 
 /// The operator's input: accepted forms, precedence, and the message for each mistake.
@@ -104,7 +105,7 @@ import Testing
     #expect(try read(["--enable-v2"]).warnings == ["--enable-v2 has no effect: there is no v2 API"])
   }
 
-  @Test("No input crashes the reader of the settings")
+  @Test("No input crashes the reader of the settings", .long)
   func anyInput() {
     var generator = SystemRandomNumberGenerator()
     let pieces = [

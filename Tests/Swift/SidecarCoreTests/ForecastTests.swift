@@ -120,7 +120,7 @@ import Testing
 
   /// The selection is the same as that of sorting all entries, whatever their order, and needs little more memory than
   /// its result.
-  @Test("The selection by size equals that of a full sort", arguments: 0..<ShortForm.choose(5, otherwise: 50))
+  @Test("The selection by size equals that of a full sort", .long, arguments: 0..<ShortForm.choose(5, otherwise: 50))
   func selection(seed: Int) throws {
     var random = SeededGenerator(seed: UInt64(seed))
     let entries = (0..<5_000).map {

@@ -1,11 +1,12 @@
 import Keyspace
 import Primitives
 import Raft
+import ShortForm
 import StateMachine
 import Testing
 
 /// Checks what the oracle considers too early: an expiry before the lease's time, but not the end of a revoked lease.
-@Suite("Simulator: the leases' oracle")
+@Suite("Simulator: the leases' oracle", .long)
 struct LeaseOracleTests {
   private static let lease: LeaseID = 4
   private static let ttlMilliseconds: Int64 = 2_000

@@ -7,7 +7,7 @@ import SidecarCore
 import StateMachine
 import Testing
 
-@Suite("Simulator: a member that is alone", .serialized)
+@Suite("Simulator: a member that is alone", .serialized, .long)
 struct LoneMemberTests {
   private static let hour: Int64 = 3_600_000
 

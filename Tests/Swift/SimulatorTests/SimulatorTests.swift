@@ -8,7 +8,7 @@ import Testing
 /// Whole clusters with all faults at once. `SIMULATOR_SEEDS=10000` runs that many seeds; `SIMULATOR_SEED=…` repeats
 /// one, with the trace of its last events. With `SWIFT_DETERMINISTIC_HASHING=1` a seed gives the same run each time;
 /// without it the order of a dictionary's keys may differ.
-@Suite("Simulator", .serialized)
+@Suite("Simulator", .serialized, .long)
 struct SimulatorTests {
   private static let defaultSeeds = ShortForm.choose(3, otherwise: 60)
   private static let firstSeed: UInt64 = 1

@@ -135,7 +135,7 @@ struct StateMachineModelTests {
   }
 
   @Test(
-    "is the same when versions leave memory, and after a restart",
+    "is the same when versions leave memory, and after a restart", .long,
     arguments: UInt64(20)..<ShortForm.choose(23, otherwise: 40))
   func writeBehind(seed: UInt64) throws {
     var workload = Workload(random: SeededGenerator(seed: seed))

@@ -10,7 +10,7 @@ import Testing
 
 /// LMDB has no checksums of its own. Whichever bit of the file is flipped, the result is an error at the start, a stop
 /// with a clear message when the damaged data is read, or nothing: never a wrong answer.
-@Suite(.serialized) struct DamageTests {
+@Suite(.serialized, .long) struct DamageTests {
   private static let seedCount: UInt64 =
     getenv("DAMAGE_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? ShortForm.choose(1, otherwise: 10)
 

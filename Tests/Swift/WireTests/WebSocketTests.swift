@@ -1,5 +1,6 @@
 import NIOCore
 import NIOEmbedded
+import ShortForm
 import Testing
 import Wire
 
@@ -143,7 +144,7 @@ import Wire
   }
 
   /// After damaged frames the socket either continues or closes correctly, and reports its end at most once.
-  @Test("Damaged WebSocket frames do not crash the server")
+  @Test("Damaged WebSocket frames do not crash the server", .long)
   func anyFrames() throws {
     var limits = WireLimits()
     limits.maxBodyBytes = 200

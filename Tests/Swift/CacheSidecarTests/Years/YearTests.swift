@@ -4,7 +4,7 @@ import Testing
 
 /// Years of weekends, nights, holidays, restarts, unreadable logs, changed policies and bursts, with the shipped policy.
 /// `YEAR_SEEDS=100` runs more years of each kind, and `YEAR_FIRST_SEED=7` begins with another one.
-@Suite(.serialized) struct YearTests {
+@Suite(.serialized, .long) struct YearTests {
   private static let setups: [Year.Setup] = [
     .init(description: "a node that is upgraded", beginsOld: true),
     .init(description: "a node that follows a log", followsLog: true),

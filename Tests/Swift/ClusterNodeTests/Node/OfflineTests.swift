@@ -4,6 +4,7 @@ import Keyspace
 import LogStorage
 import PKI
 import Primitives
+import ShortForm
 import StateMachine
 import StateStorage
 import TestSupport
@@ -55,7 +56,8 @@ import Testing
   }
 
   @Test(
-    "A snapshot file contains the state that it was made of", arguments: [(0, 0), (1, 1), (500, 20), (20_000, 3_000)])
+    "A snapshot file contains the state that it was made of", .long,
+    arguments: [(0, 0), (1, 1), (500, 20), (20_000, 3_000)])
   func roundTrip(keys: Int, leases: Int) throws {
     let machine = Self.state(keys: keys, leases: leases)
     let released = try saved(Self.releasedFile(of: machine))

@@ -4,6 +4,7 @@ import NIOCore
 import NIOEmbedded
 import NIOPosix
 import Primitives
+import ShortForm
 import StateMachine
 import Synchronization
 import TestSupport
@@ -120,7 +121,7 @@ import Testing
     #expect(watching.sink.keys == ["a1", "a2", "a3"])
   }
 
-  @Test("Lagging watches share one walk through history")
+  @Test("Lagging watches share one walk through history", .long)
   func sharedWalk() {
     let hub = Hub()
     for number in 0..<5_000 { hub.put("a\(number)", "b\(number)") }
@@ -322,7 +323,7 @@ import Testing
     #expect(hub.applied.counters.slow == 0 && hub.applied.counters.pending == 0)
   }
 
-  @Test("In random runs, every watch receives exactly its events", arguments: 1...30)
+  @Test("In random runs, every watch receives exactly its events", .long, arguments: 1...30)
   func randomRuns(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     func number(_ range: Range<Int>) -> Int { .random(in: range, using: &generator) }

@@ -3,6 +3,7 @@ import Keyspace
 import NIOCore
 import NIOPosix
 import Primitives
+import ShortForm
 import StateMachine
 import TestSupport
 import Testing
@@ -44,7 +45,7 @@ import Testing
     await fixture.node.stop()
   }
 
-  @Test("A watch from the past reads history and then continues live")
+  @Test("A watch from the past reads history and then continues live", .long)
   func fromPast() async throws {
     let fixture = try NodeFixture()
     for number in 0..<3_000 { try await fixture.put("a\(number)", "") }
@@ -131,7 +132,7 @@ import Testing
     await fixture.node.stop()
   }
 
-  @Test("Progress arrives after all events that it covers")
+  @Test("Progress arrives after all events that it covers", .long)
   func progress() async throws {
     let fixture = try NodeFixture()
     for number in 0..<2_500 { try await fixture.put("a\(number)", "") }

@@ -5,6 +5,7 @@ import Keyspace
 import NIOCore
 import NIOPosix
 import Primitives
+import ShortForm
 import Testing
 import Wire
 
@@ -57,7 +58,7 @@ struct LargeRangeTests {
     #expect(largestPart < 66 * 1024)
   }
 
-  @Test("Sorting, filters and limits work on large ranges", arguments: [false, true])
+  @Test("Sorting, filters and limits work on large ranges", .long, arguments: [false, true])
   func bySelection(keysOnly: Bool) throws {
     let keyspace = try Self.keyspace(2_000, valueBytes: 150)
     for target in [SortTarget.key, .version, .create, .mod, .value] {

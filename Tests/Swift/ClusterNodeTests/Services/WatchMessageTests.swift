@@ -4,6 +4,7 @@ import Foundation
 import Keyspace
 import NIOCore
 import Primitives
+import ShortForm
 import TestSupport
 import Testing
 import Wire
@@ -96,7 +97,7 @@ struct WatchMessageTests {
     #expect(call.sent.map { Array($0.readableBytesView) } == [Array(wanted.wireBuffer.readableBytesView)])
   }
 
-  @Test("Fragments hold every event once, in order, and are smaller than the limit", arguments: 1...10)
+  @Test("Fragments hold every event once, in order, and are smaller than the limit", .long, arguments: 1...10)
   func fragments(seed: UInt64) throws {
     var sample = Sample(generator: SeededGenerator(seed: seed))
     var settings = EtcdSettings()

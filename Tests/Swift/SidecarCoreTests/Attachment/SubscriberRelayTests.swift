@@ -1,6 +1,7 @@
 import AttachmentCore
 import DeliveryCore
 import Primitives
+import ShortForm
 import Testing
 
 @Suite("A subscriber at an attached sidecar")
@@ -108,7 +109,7 @@ struct SubscriberRelayTests {
     #expect(!bench.isClosed)
   }
 
-  @Test("However often members are lost, each line gets one answer, in its order", arguments: 0..<20)
+  @Test("However often members are lost, each line gets one answer, in its order", .long, arguments: 0..<20)
   func answersInOrder(_ seed: Int) {
     var random = SeededGenerator(seed: UInt64(seed))
     var bench = Bench.subscribed()

@@ -1,6 +1,7 @@
 import Keyspace
 import Primitives
 import References
+import ShortForm
 import SidecarCore
 import TestSupport
 import Testing
@@ -114,7 +115,8 @@ import Testing
   @Test("An entry without references refers to itself, which shows that they are known")
   func none() { #expect(CarriedReferences([], of: "k").refs == ["k"]) }
 
-  @Test("A tree of 10,000 files and one of 300,000 are carried whole by small records", arguments: [10_000, 300_000])
+  @Test(
+    "A tree of 10,000 files and one of 300,000 are carried whole by small records", .long, arguments: [10_000, 300_000])
   func many(count: Int) {
     let all = keys(count)
     let refs = CarriedReferences(all, of: "cas/tree")

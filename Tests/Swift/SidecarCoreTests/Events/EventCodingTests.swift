@@ -1,5 +1,6 @@
 import DeliveryCore
 import Primitives
+import ShortForm
 import SidecarCore
 import Testing
 import TextFormats
@@ -172,7 +173,7 @@ import TextFormats
 }
 
 @Suite struct EventFuzzTests {
-  @Test("No line crashes a parser")
+  @Test("No line crashes a parser", .long)
   func anyLine() {
     var generator = SeededGenerator(seed: 7)
     let seeds: [[UInt8]] = [
@@ -225,7 +226,7 @@ import TextFormats
 }
 
 @Suite struct EventCursorTests {
-  @Test("A cursor is a set of acknowledged numbers")
+  @Test("A cursor is a set of acknowledged numbers", .long)
   func cursor() {
     var generator = SeededGenerator(seed: 2)
     for _ in 0..<300 {

@@ -1,4 +1,5 @@
 import Primitives
+import ShortForm
 import Testing
 
 @Suite struct EventSubscriberTests {
@@ -292,7 +293,9 @@ import Testing
   /// Deliveries, acknowledgements, refusals, lost connections, failed commits and restarts come in any order. At most
   /// `inflight` events are out, only acknowledged ones are settled, first deliveries are in order, and in the end
   /// everything is acknowledged.
-  @Test("In random runs, no event is lost and `inflight` is respected", arguments: 0..<60) func randomRuns(seed: UInt64)
+  @Test("In random runs, no event is lost and `inflight` is respected", .long, arguments: 0..<60) func randomRuns(
+    seed: UInt64
+  )
     throws
   {
     var generator = SeededGenerator(seed: seed)

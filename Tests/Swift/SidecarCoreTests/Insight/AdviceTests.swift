@@ -26,7 +26,7 @@ import Testing
   }
 
   @Test(
-    "The advice agrees with replays under the other settings",
+    "The advice agrees with replays under the other settings", .long,
     arguments: ShortForm.choose([AdviceCheck.Scene.limit], otherwise: AdviceCheck.Scene.allCases))
   func otherSettings(scene: AdviceCheck.Scene) throws {
     let check = try #require(try AdviceCheck(CacheTrace(seed: 1), scene))
@@ -39,7 +39,7 @@ import Testing
     }
   }
 
-  @Test("Ten jobs for a build get the same advice as one, and every hit is counted")
+  @Test("Ten jobs for a build get the same advice as one, and every hit is counted", .long)
   func jobs() throws {
     let trace = CacheTrace(seed: 2, days: 80)
     let one = try advice(trace, "ttl=7d,silence=off")

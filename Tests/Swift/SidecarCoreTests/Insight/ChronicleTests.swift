@@ -1,5 +1,6 @@
 import InsightCore
 import Primitives
+import ShortForm
 import SidecarCore
 import TestSupport
 import Testing
@@ -76,7 +77,7 @@ import Testing
     #expect(pages.takeChanged().isEmpty)
   }
 
-  @Test("The newest block replaces the oldest, and the memory begins later")
+  @Test("The newest block replaces the oldest, and the memory begins later", .long)
   func ring() {
     var ring = Ring()
     for second in 1...3_000 as ClosedRange<UInt32> {

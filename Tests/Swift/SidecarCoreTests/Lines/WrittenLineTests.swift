@@ -1,5 +1,6 @@
 import AccessLogs
 import Primitives
+import ShortForm
 import SidecarCore
 import Testing
 
@@ -87,7 +88,7 @@ private struct Sample {
 @Suite struct WrittenLineTests {
   private static let prefixes = ["", "<190>Dec 21 05:44:18 web1 c[7]: ", "<13>1 - h c 7 - [a b=\"]\"] "]
 
-  @Test("Every line written by a server's rules is read", arguments: 0..<400) func roundTrip(seed: Int) throws {
+  @Test("Every line written by a server's rules is read", .long, arguments: 0..<400) func roundTrip(seed: Int) throws {
     let sample = Sample(seed: UInt64(seed))
     let expected = LineMeaning.report(key: Bytes(sample.key), .read(sizeBytes: Int64(sample.size)))
     for (format, line) in sample.lines {
@@ -129,7 +130,7 @@ private struct Sample {
     }
   }
 
-  @Test("Damaged lines do not crash the parser", arguments: 0..<100) func damage(seed: Int) {
+  @Test("Damaged lines do not crash the parser", .long, arguments: 0..<100) func damage(seed: Int) {
     var random = SeededGenerator(seed: UInt64(seed))
     let lines = Sample(seed: UInt64(seed)).lines.map { Array($0.line.utf8) }
     let hash = String(repeating: "ab", count: 32)

@@ -4,7 +4,7 @@ import Testing
 
 /// A callback through all faults of the simulator, with a server that is slow, fails, refuses, hangs and restarts.
 /// `SIMULATOR_SEEDS` and `SIMULATOR_SEED` work as in `SimulatorTests`.
-@Suite("Simulator: callbacks", .serialized)
+@Suite("Simulator: callbacks", .serialized, .long)
 struct CallbackSimulatorTests {
   private static let defaultSeeds: UInt64 = ShortForm.choose(4, otherwise: 16)
   private static let mostSeedsForAMistake: UInt64 = 100

@@ -3,7 +3,7 @@ import ShortForm
 import Testing
 
 /// Confirmations through all faults of the simulator. `SIMULATOR_SEEDS` and `SIMULATOR_SEED` work as in `SimulatorTests`.
-@Suite("Simulator: confirmations", .serialized)
+@Suite("Simulator: confirmations", .serialized, .long)
 struct ConfirmationSimulatorTests {
   private static let defaultSeeds: UInt64 = ShortForm.choose(2, otherwise: 12)
   private static let mostSeedsForAMistake: UInt64 = 40

@@ -1,8 +1,9 @@
+import ShortForm
 import Testing
 
 /// The oracle of the caches must be able to fail: each deliberate mistake of a sidecar is detected, by the rule that it
 /// breaks.
-@Suite("Simulator: the sidecar's oracle")
+@Suite("Simulator: the sidecar's oracle", .long)
 struct SidecarOracleTests {
   struct Case: Sendable {
     var mistake: SidecarMistake

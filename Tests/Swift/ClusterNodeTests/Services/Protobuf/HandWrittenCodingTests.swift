@@ -4,6 +4,7 @@ import EtcdCoding
 import Keyspace
 import NIOCore
 import Primitives
+import ShortForm
 import Testing
 
 import struct Foundation.Data
@@ -28,7 +29,7 @@ struct HandWrittenCodingTests {
   struct Refusal: Error, Equatable { var text: String }
 
   @Test(
-    "Both decoders accept or refuse mutated requests alike",
+    "Both decoders accept or refuse mutated requests alike", .long,
     arguments: RequestKind.allCases)
   func mutations(kind: RequestKind) {
     var messages = RandomMessages(random: SeededGenerator(seed: 12))
