@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 repository=$PWD
 example=${0##*/}
-Config/check-linux "Examples/$example"
+Config/helpers/check-linux "Examples/$example"
 . Config/no-proxy.bash
 start=$(date +%s%N)
 
@@ -54,7 +54,7 @@ free_port() { "$leasehold" free-port; }
 
 # The two kinds of progress, which get the build's log. Only of a first build is it known how much there is to do.
 last_compiled() { sed -nE 's/^\[[0-9/]+\] Compiling ([^ ]+).*/compiled \1/p' "$1" | tail -n 1; }
-share_compiled() { Config/build-progress .build-quick leasehold; }
+share_compiled() { Config/helpers/build-progress .build-quick leasehold; }
 progress=last_compiled
 
 # watched_build NAME COMMAND…: a build, and its $progress: on one line of the terminal, or else a line every half minute.
@@ -74,7 +74,7 @@ watched_build() {
   done
   if [ -t 1 ]; then printf '\r%60s\r' ''; fi
   if wait "$pid"; then return; fi
-  if ! Config/check-network "$work/$name.log"; then
+  if ! Config/helpers/check-network "$work/$name.log"; then
     # The end of the log would bury that sentence.
     rm "$work/$name.log"
     exit 69
@@ -88,8 +88,8 @@ Config/install-packages "$1"
 if [ -n "${LEASEHOLD:-}" ]; then
   leasehold=$(realpath --no-symlinks "$(command -v "$LEASEHOLD")")
 else
-  Config/check-swift
-  Config/check-tmp
+  Config/helpers/check-swift
+  Config/helpers/check-tmp
   if [ -x .build/release/leasehold ]; then
     tell "updating the optimized leasehold in .build/release"
     watched_build build Config/compile --product leasehold

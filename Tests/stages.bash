@@ -2,7 +2,7 @@
 #
 #   TEST_LOGS             the folder in which the logs of failed tests, and of a failed or cancelled run, stay (.build-logs)
 #   TEST_EXPECTED_SKIPS   files of patterns, separated by colons. A skip for another reason is a failure
-Config/check-tmp || exit
+Config/helpers/check-tmp || exit
 . Config/no-proxy.bash
 
 shown_log_lines=40
@@ -109,7 +109,7 @@ finish() {
 # broken NAME: ends the run after the failure of a stage that the others need.
 broken() {
   failed=$((failed + 1))
-  if Config/check-network "$logs/$1.log" 2>>"$TEST_REASONS"; then blame "$1"; fi
+  if Config/helpers/check-network "$logs/$1.log" 2>>"$TEST_REASONS"; then blame "$1"; fi
   finish
 }
 

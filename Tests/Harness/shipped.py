@@ -8,7 +8,7 @@ CONFIG = REPOSITORY / "Config"
 
 def reported(name):
     """The form of a file for a cache whose use nginx reports."""
-    done = run("sed", "-E", "-f", CONFIG / "reported.sed", CONFIG / name)
+    done = run("sed", "-E", "-f", CONFIG / "helpers/reported.sed", CONFIG / name)
     if done.returncode != 0:
         raise AssertionError(done.stderr)
     return done.stdout

@@ -20,7 +20,7 @@ class Releases(unittest.TestCase):
         machine.check(f"apt-get --yes --no-install-recommends install /leasehold.deb {' '.join(QUICKSTART)}", STEP_SECONDS)
         self.assertEqual("active\n", machine.check("systemctl is-active leasehold-node"))
         # The real script would install the libraries of a build, and so hide a missing dependency of the package.
-        for script in ("check-linux", "install-packages"):
+        for script in ("helpers/check-linux", "install-packages"):
             machine.check(f"install -D /bin/true /srv/Config/{script}")
         machine.copy(REPOSITORY / "Config/no-proxy.bash", "/srv/Config")
         printed = machine.check("LEASEHOLD=leasehold runuser -u nobody /srv/Examples/quickstart", STEP_SECONDS)

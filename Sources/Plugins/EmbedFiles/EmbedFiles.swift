@@ -6,7 +6,7 @@ import PackagePlugin
 struct EmbedFiles: BuildToolPlugin {
   func createBuildCommands(context: PluginContext, target: Target) throws -> [Command] {
     func embed(_ name: String, from inputs: [URL], into file: String) -> Command {
-      let script = context.package.directoryURL.appending(path: "Config/embed-\(name)")
+      let script = context.package.directoryURL.appending(path: "Config/helpers/embed-\(name)")
       let output = context.pluginWorkDirectoryURL.appending(path: file)
       return .buildCommand(
         displayName: "Embedding the \(name)", executable: script, arguments: [output.path],

@@ -20,7 +20,7 @@ class Progress(unittest.TestCase):
     def progress_after(self, *objects):
         for name in objects:
             (self.space / name).touch()
-        done = run(REPOSITORY / "Config/build-progress", self.space, "program")
+        done = run(REPOSITORY / "Config/helpers/build-progress", self.space, "program")
         self.assertEqual(0, done.returncode, done.stderr)
         return done.stdout.strip()
 

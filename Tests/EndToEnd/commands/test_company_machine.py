@@ -52,7 +52,7 @@ class CompanyMachine(unittest.TestCase):
         (shared / ".build-quick").mkdir()
         (shared / "page").write_text("shipped\n")
         (self.space / "copy").mkdir()
-        shell = ["env", f"--chdir={self.space}/copy", "LC_ALL=C", shared / "Config/container-shell"]
+        shell = ["env", f"--chdir={self.space}/copy", "LC_ALL=C", shared / "Config/helpers/container-shell"]
         self.assertRegex(self.output(*shell, input="echo files: $(ls -A); echo changed >page"), r"files: Config page\n\Z")
         self.assertRegex(self.output(*shell, input="cat page"), r"changed\n\Z")
         self.assertEqual("shipped\n", (shared / "page").read_text())

@@ -105,7 +105,7 @@ class InstallStep(unittest.TestCase):
             done = run(REPOSITORY / script, *words, environment={"PATH": str(self.programs)})
             self.assertEqual((69, ""), (done.returncode, done.stdout), done.stderr)
             self.assertRegex(done.stderr, r"\ALeasehold .* only on Linux.*\n\n  docker run -it .* swift:6.3-bookworm ")
-            self.assertIn(f" /source/Config/container-shell\n\nThere, run {command} and ", done.stderr)
+            self.assertIn(f" /source/Config/helpers/container-shell\n\nThere, run {command} and ", done.stderr)
 
 
 if __name__ == "__main__":
