@@ -19,6 +19,6 @@ sidecar:
       root: /var/cache/leasehold/ccache   # the node sees what is used in this folder, and deletes the rest
       unit: uploads        # every file is an entry, whatever its name; leave it out for a folder that is not a server's
       ttl: 7d              # evicted when unused for this long while the cache is in use
-      # With less free space or fewer free inodes, the least recently used entries go before their time.
+      # With less free space or fewer free inodes, the least recently used entries are deleted early.
       size: {free: 5%, free-inodes: 5%}
       #subscribers: [janitor-ccache]      # for a cache without `root`: evictions wait for leasehold-janitor@ccache

@@ -75,7 +75,7 @@ class Containers(unittest.TestCase):
         in_checkout(self.docker, f"{compose} up --detach --wait --force-recreate --timeout 1")
         wait_for(f"curl -fsS {SERVER_URL}/used && {ask} evict bad")
         wait_for(f"curl -sS -w '%{{http_code}}' {SERVER_URL}/bad | grep 404")
-        wait_for(f"{ask} doctor && {ask} doctor | grep 'callback.sock; nothing waits'")
+        wait_for(f"{ask} doctor && {ask} doctor | grep 'callback.sock; no event waits'")
         wait_for(f"[ $({ask} ls --subscribers | grep -c callback-) = 1 ]")
 
     def secrets(self, section, certificates):

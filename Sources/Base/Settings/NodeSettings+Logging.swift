@@ -71,7 +71,7 @@ extension NodeSettings.Logging {
     case "stderr": return .standardError
     case "stdout": return .standardOutput
     case "systemd/journal":
-      throw SettingsError("--log-outputs: 'systemd/journal' is not offered: systemd takes what goes to stderr")
+      throw SettingsError("--log-outputs: 'systemd/journal' is not offered: systemd takes what is written to stderr")
     case let path: return .file(path)
     }
   }

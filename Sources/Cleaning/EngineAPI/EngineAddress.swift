@@ -37,7 +37,8 @@ package struct EngineAddress: Hashable, Sendable, CustomStringConvertible {
   private static func path(inVariable name: String) throws(Problem) -> String? {
     guard let value = variable(name) else { return nil }
     guard let path = path(in: value) else {
-      throw Problem(description: "\(name) is \(value), and not a Unix socket: run Leasehold on the engine's machine")
+      throw Problem(
+        description: "\(name) is \(value), and not a Unix socket: run Leasehold on the container engine's machine")
     }
     return path
   }

@@ -15,12 +15,12 @@ package enum EngineFailure: Error, Hashable, Sendable, CustomStringConvertible {
 
   package var description: String {
     switch self {
-    case .unreachable(let code): "the engine cannot be reached: \(describe(code))"
-    case .unanswered(let seconds): "the engine has not answered within \(seconds) s"
+    case .unreachable(let code): "the container engine cannot be reached: \(describe(code))"
+    case .unanswered(let seconds): "the container engine has not answered within \(seconds) s"
     case .nonsense(let reason): "the answer is not that of a container engine: \(reason)"
-    case .refused(let status, let message): "the engine answers \(status): \(message)"
-    case .unsupported(let version): "the engine's API \(version) is not supported"
-    case .ended: "the engine has stopped sending its events"
+    case .refused(let status, let message): "the container engine answers \(status): \(message)"
+    case .unsupported(let version): "the container engine's API \(version) is not supported"
+    case .ended: "the container engine has stopped sending its events"
     case .stopped: "the call was interrupted"
     }
   }
@@ -29,15 +29,16 @@ package enum EngineFailure: Error, Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .unreachable where isNotPermitted:
       "run Leasehold as a user who may use the socket; for Docker, in the group docker"
-    case .refused where isNotPermitted: "let the proxy or the plugin in front of the engine permit Leasehold's calls"
-    case .unreachable, .ended: "start the engine, or check the address; podman needs `systemctl start podman.socket`"
+    case .refused where isNotPermitted: "let the proxy or the plugin in front of the socket permit Leasehold's calls"
+    case .unreachable, .ended:
+      "start the container engine, or check the address; podman needs `systemctl start podman.socket`"
     case .nonsense: "check that the address is the socket of Docker or podman"
     case .unsupported:
       """
       Leasehold supports the API versions \(EngineClient.versionsText): upgrade the engine or Leasehold, whichever \
       is older
       """
-    case .unanswered, .refused, .stopped: "see the engine's log"
+    case .unanswered, .refused, .stopped: "see the container engine's log"
     }
   }
 

@@ -28,7 +28,7 @@ struct EngineScan {
   private let client: EngineClient
   private let rows: [Row]
   private var notes = [
-    "The engine does not record when an image was last used, so only `watch` can tell which images are unused."
+    "The container engine does not record when an image was last used, so only `watch` can tell which images are unused."
   ]
 
   /// `text` is the address as the user has typed it.

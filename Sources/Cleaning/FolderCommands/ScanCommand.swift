@@ -7,7 +7,8 @@ import TextFormats
 
 package struct ScanCommand: ParsableCommand {
   package static let configuration = CommandConfiguration(
-    commandName: "scan", abstract: "Show the size of your caches, and how much of them is unused. It changes nothing.")
+    commandName: "scan", abstract: "Show your caches, and how much of them is unused.",
+    discussion: "It changes nothing.")
 
   @Argument(
     help: ArgumentHelp(

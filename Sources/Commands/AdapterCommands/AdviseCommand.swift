@@ -13,7 +13,7 @@ import TextFormats
 package struct AdviseCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "advise",
-    abstract: "Say whether a cache's TTL and size limit fit its use, and what others would change.")
+    abstract: "Compare the TTL and the size limit with others.")
 
   /// Reading more of the logs would take long, and change little.
   private static let maxLoggedUses = 20_000_000

@@ -123,7 +123,7 @@ extension ClusterCommand {
       if let prefix = cluster.prefix { lines.append("  prefix: \(JSONValue.text(prefix).jsonText)") }
       if role == .engine {
         lines += [
-          "  # For an engine that takes cancels and confirmations:", "  # callback: unix:\(sockets)/engine.sock",
+          "  # For a CI engine that takes cancels and confirmations:", "  # callback: unix:\(sockets)/engine.sock",
         ]
       } else {
         lines += ["  # For a cache server that sends its access log:", "  # syslog: \(sockets)/hits.sock"]

@@ -8,7 +8,7 @@ import PKI
 package struct ClusterCommand: ParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "cluster",
-    abstract: "Prepare a node or a cluster with mutual TLS, change it, and attach other machines to it.",
+    abstract: "Set up a cluster with TLS, or change its machines.",
     subcommands: [Init.self, Attach.self, Add.self, Replace.self, Remove.self, Renew.self])
 
   package struct Init: AsyncParsableCommand {

@@ -6,7 +6,7 @@ import TextFormats
 
 package struct PipelineCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
-    commandName: "pipeline", abstract: "Cancel a pipeline, and run jobs that stop at its cancel.",
+    commandName: "pipeline", abstract: "Cancel a pipeline, or run a job of one.",
     subcommands: [Run.self, Cancel.self, Show.self, List.self, Clear.self])
 
   package init() {}

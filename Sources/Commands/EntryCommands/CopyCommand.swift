@@ -10,7 +10,7 @@ import TextFormats
 package struct CopyCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "copy",
-    abstract: "Copy a cache's entries, pins and overrides to the nodes that take over some of its keys.",
+    abstract: "Copy a cache's entries to the nodes of new shares.",
     discussion: """
       Pins, and settings that were changed through the API, are copied first. Then each live entry is copied, with \
       its idle time, to the sidecar that is responsible for its key. Entries that the destination already knows \

@@ -14,7 +14,7 @@ import Wire
 package struct DoctorCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "doctor",
-    abstract: "Check that Leasehold sees uses of the cache and can delete entries, and suggest fixes.",
+    abstract: "Check that everything works, and suggest fixes.",
     discussion: """
       Without --api, it checks every node that it finds on this machine. \
       For the user's own watches, it shows their disks and what is wrong; with --cache, it shows every check. \

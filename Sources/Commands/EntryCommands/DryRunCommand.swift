@@ -9,7 +9,7 @@ import TextFormats
 
 package struct DryRunCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
-    commandName: "dry-run", abstract: "List the entries that will expire by a given time if there are no more hits.")
+    commandName: "dry-run", abstract: "List what expires by a given time without more hits.")
 
   @OptionGroup var options: CacheOptions
   @Option(help: "The time to look ahead to: relative (+1d, +12h) or absolute (2026-11-24T06:00:00Z).")

@@ -10,7 +10,7 @@ import TextFormats
 
 package struct HitCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
-    commandName: "hit", abstract: "Report that entries were used: their leases are renewed.")
+    commandName: "hit", abstract: "Report a use of entries, which renews their leases.")
 
   @OptionGroup var options: CacheOptions
   @Argument(help: "Keys or paths. Give - to read them from standard input, one per line.")

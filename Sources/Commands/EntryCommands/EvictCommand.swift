@@ -10,7 +10,8 @@ import TextFormats
 package struct EvictCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "evict", abstract: "Evict entries now, and notify every subscriber.",
-    discussion: "For a folder or a prefix, the command shows how much would go, and asks if it runs on a terminal.")
+    discussion:
+      "For a folder or a prefix, the command shows how much would be deleted, and asks if it runs on a terminal.")
 
   @OptionGroup var options: CacheOptions
   @OptionGroup var place: PinPlace

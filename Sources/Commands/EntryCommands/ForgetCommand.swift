@@ -5,7 +5,7 @@ import NIOHTTP1
 
 package struct ForgetCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
-    commandName: "forget", abstract: "Remove a subscriber, so that evictions no longer wait for it.",
+    commandName: "forget", abstract: "Remove a subscriber, so that nothing waits for it.",
     discussion: """
       If the subscriber has not acknowledged an eviction, that entry's file is not deleted, unless another \
       subscriber deletes it. `leasehold ls --subscribers` lists the subscribers' names.

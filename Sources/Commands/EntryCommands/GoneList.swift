@@ -38,7 +38,7 @@ struct GoneList: ParsableArguments {
     if let next {
       Console.complain("Older ones follow with --before \(next), and --limit 0 lists all.")
     } else if let since {
-      Console.complain("Nothing \(count > 0 ? "else " : "")of \(prefix.printable)* has gone since \(since).")
+      Console.complain("Nothing \(count > 0 ? "else " : "")of \(prefix.printable)* has been evicted since \(since).")
     } else {
       Console.warn("this sidecar keeps no history of the cache: that needs a --data-dir, and `memory` above 0")
     }

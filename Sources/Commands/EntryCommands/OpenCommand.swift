@@ -19,7 +19,7 @@ import Wire
 package struct OpenCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "open",
-    abstract: "Serve a web page that shows what will be deleted and when, and print its address.",
+    abstract: "Serve a web page that shows what expires when.",
     discussion: """
       The command runs until it is interrupted. The address contains a secret token, because other users of this \
       machine can also connect to the port.

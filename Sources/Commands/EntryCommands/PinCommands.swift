@@ -9,7 +9,7 @@ import TextFormats
 
 package struct PinCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
-    commandName: "pin", abstract: "Keep entries from expiring. Without a key, list the existing pins.",
+    commandName: "pin", abstract: "Keep entries from expiring, or list the pins.",
     discussion: """
       A pin also cancels an eviction for age or size that no subscriber has carried out. The exit code is 4 if an \
       entry is being deleted all the same.

@@ -11,7 +11,7 @@ import TextFormats
 package struct TopCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "top",
-    abstract: "Watch the caches and the nodes: entries, hits, renewals, evictions, subscribers, heartbeats.")
+    abstract: "Show live figures of the caches and the nodes.")
 
   @OptionGroup var connection: APIOptions
   @Option(help: "Seconds between two updates.")

@@ -10,9 +10,9 @@ import TextFormats
 package struct WhyCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "why",
-    abstract: "Show when an entry was registered and last used, and why it was evicted.",
+    abstract: "Show an entry's history, and why it was evicted.",
     discussion: """
-      For a prefix that ends in / or *, such as 'release/*', the command lists what has gone, newest first. The exit \
+      For a prefix that ends in / or *, such as 'release/*', the command lists the evictions, newest first. The exit \
       code is 3 if nothing is known about the key.
       """)
 
@@ -31,7 +31,7 @@ package struct WhyCommand: AsyncParsableCommand {
     let names = try await EntryNames(&options, for: key)
     guard case .prefix(let prefix) = try names.wideTarget(key) else { return try await showStories(names) }
     guard key.hasSuffix("*") || key.hasSuffix("/") else {
-      Console.complain("To list what has gone from this folder, write '\(key.printable)/*'.")
+      Console.complain("To list the evictions in this folder, write '\(key.printable)/*'.")
       return try await showStories(names)
     }
     if list.before == nil, try await hasStories(names) {

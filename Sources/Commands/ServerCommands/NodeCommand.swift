@@ -7,8 +7,11 @@ import Primitives
 /// argument parser cannot express these, so `Settings` reads them.
 package struct NodeCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
-    commandName: "node", abstract: "Run a cluster member, with the sidecar if it has a cache or --sidecar-api.",
-    discussion: "Takes etcd's flags, ETCD_* variables and config keys; `leasehold node --help` lists them.")
+    commandName: "node", abstract: "Run a node, which stores the leases of your caches.",
+    discussion: """
+      The node runs the sidecar if it has a cache or --sidecar-api. It takes etcd's flags, ETCD_* variables and config \
+      keys; `leasehold node --help` lists them.
+      """)
 
   @Argument(parsing: .captureForPassthrough) var arguments: [String] = []
 

@@ -15,7 +15,7 @@ import Wire
 /// `leasehold sidecar`. Its settings are read in the same way as those of `leasehold node`.
 package struct SidecarCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
-    commandName: "sidecar", abstract: "Attach this machine to a Leasehold cluster, or run the sidecar on an etcd.",
+    commandName: "sidecar", abstract: "Attach this machine to a cluster, or to an etcd.",
     discussion:
       """
       Connects to the cluster with etcdctl's flags and ETCDCTL_* variables; `leasehold sidecar --help` lists all \

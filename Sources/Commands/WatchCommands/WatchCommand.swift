@@ -20,7 +20,7 @@ import Synchronization
 package struct WatchCommand: AsyncParsableCommand, Sendable {
   package static let configuration = CommandConfiguration(
     commandName: "watch",
-    abstract: "Keep folders and container images clean, by deleting what has not been used for the TTL.",
+    abstract: "Keep deleting unused files and container images.",
     discussion: """
       The kernel reports which files are used. The first start shows what would be deleted at once, and asks. \
       While `watch` runs, ls, why, doctor, open and the other commands connect to it automatically.
@@ -33,7 +33,7 @@ package struct WatchCommand: AsyncParsableCommand, Sendable {
       "Delete the unused images and build cache of this container engine: docker, podman or unix://PATH (repeatable).",
       valueName: "address"))
   var engine: [String] = []
-  @Option(help: ArgumentHelp("Also delete the engine's unused volumes of this name (repeatable).", valueName: "glob"))
+  @Option(help: ArgumentHelp("Also delete the unused volumes of this name (repeatable).", valueName: "glob"))
   var volumes: [String] = []
   /// Only a TTL that the user has typed replaces an override.
   @Option(help: ArgumentHelp("Delete what has been unused for this long.", valueName: "duration"))
@@ -115,7 +115,7 @@ package struct WatchCommand: AsyncParsableCommand, Sendable {
     }
     if !volumes.isEmpty, !hasEngine { throw ValidationError("--volumes needs --engine") }
     if grace.given != nil, places.allSatisfy({ engine.contains($0) || Self.isEngine($0) }) {
-      throw ValidationError("--grace needs a folder: an engine has no trash")
+      throw ValidationError("--grace needs a folder: a container engine has no trash")
     }
     if cache != nil, places.count > 1 { throw ValidationError("--cache names one folder: leave it out") }
     if folders.contains("") { throw ValidationError("the name of a folder is empty") }

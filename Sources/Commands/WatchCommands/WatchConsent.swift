@@ -50,7 +50,7 @@ struct WatchConsent: Sendable {
     let opening =
       "\(folder.root) has programs. They stay, and so do the files that were beside them at the first start."
     guard ask(after: opening, about: folder, cleaner, agreesAtOnce: agreesAtOnce) else {
-      throw CommandFailure("nothing was deleted; answer y to let later files go")
+      throw CommandFailure("nothing was deleted; answer y to let later files expire")
     }
     if let failure = watch.judgementFile.store(judgement) { throw CommandFailure("cannot write \(failure)") }
     return true

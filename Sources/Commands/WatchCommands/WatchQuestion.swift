@@ -20,7 +20,8 @@ final class WatchQuestion: Sendable {
 
   static let aboutFolders = "Delete them, and keep the folder clean from now on? [y/N]"
   private static let aboutEngine = "Remove what is unused from this engine from now on? [y/N]"
-  private static let aboutBoth = "Delete what is unused in the engine and in the folders, now and from now on? [y/N]"
+  private static let aboutBoth =
+    "Delete what is unused in the container engine and in the folders, now and from now on? [y/N]"
   private static let maxAnswerBytes = 256
 
   let jointPreview: JointPreview

@@ -106,7 +106,7 @@ package struct RelayedLink: CallbackLink {
       }
     } catch {
       failures.note(
-        "evictions go one at a time, because their refs are unknown", metadata: ["reason": "\(error.message)"])
+        "evictions are sent one at a time, because their refs are unknown", metadata: ["reason": "\(error.message)"])
     }
   }
 

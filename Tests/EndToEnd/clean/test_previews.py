@@ -108,7 +108,7 @@ class Leases(Once):
     def test_the_preview_names_the_lower_mark(self):
         keys = self.aged(100, 64 * KIB)
         text = self.start("--max-size", "3200KiB")
-        self.assertRegex(text, r"least recently used 3.6 MiB would be deleted at once.*\n.*lower mark, 2.7 MiB")
+        self.assertRegex(text, r"least recently used 3.6 MiB would be deleted at once.*\n.*low threshold, 2.7 MiB")
         self.wait(lambda: len(self.present(keys)) == 43, lambda: f"the lower mark, with {len(self.present(keys))} files")
 
     def test_the_preview_takes_an_entry_alone_that_exceeds_the_limit_by_itself(self):

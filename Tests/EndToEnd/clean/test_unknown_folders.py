@@ -174,10 +174,10 @@ class Scan(Once):
             self.scan(self.root),
             f"160.0 KiB +160.0 KiB .* leasehold clean {self.root} --dry-run  # cannot tell whether this is a cache")
         self.assertEqual([], self.assert_commands_delete_their_rows(self.rows(self.root)))
-        self.assertIn("Only your word says", self.clean("--dry-run"))
+        self.assertIn("Leasehold cannot verify that", self.clean("--dry-run"))
         self.assertEqual(files, self.present(files))
         self.tag(".")
-        self.assertNotIn("Only your word says", self.clean("--dry-run"))
+        self.assertNotIn("Leasehold cannot verify that", self.clean("--dry-run"))
 
     def fill_home(self):
         """Returns the files that `clean --all` keeps, and those that it deletes."""

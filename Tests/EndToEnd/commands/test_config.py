@@ -125,7 +125,7 @@ class Settings(unittest.TestCase):
             for text in ((CONFIG / name).read_text(), reported(name)):
                 (space / name).write_text(moved(text, space))
                 checked = run(leasehold(), "check-config", space / name)
-                self.assertEqual((0, "✓  well"), (checked.returncode, checked.stdout.strip()), checked.stderr)
+                self.assertEqual((0, "✓  the settings are valid"), (checked.returncode, checked.stdout.strip()), checked.stderr)
 
     def test_all_settings_clean_the_folder_that_nginx_serves(self):
         site = directives((CONFIG / "nginx-cache.conf").read_text())

@@ -385,9 +385,10 @@ client-transport-security:
 """
 
     def test_a_file_that_is_well(self):
-        self.assertEqual(self.check(self.NODE), (0, ["✓  well"]))
+        self.assertEqual(self.check(self.NODE), (0, ["✓  the settings are valid"]))
         self.assertEqual(
-            self.check(self.NODE + "enable-v2: true\n"), (0, ["!  8: --enable-v2 has no effect: there is no v2 API", "✓  well"]))
+            self.check(self.NODE + "enable-v2: true\n"),
+            (0, ["!  8: --enable-v2 has no effect: there is no v2 API", "✓  the settings are valid"]))
 
     def test_every_fault_has_its_line(self):
         code, lines = self.check(self.NODE.replace("node.key", "operator.key") + "sidecar: {{caches: {{c: {{ttl: 7d}}}}}}\n")
@@ -401,12 +402,12 @@ client-transport-security:
 
     def test_a_sidecars_file_and_flags(self):
         text = "endpoints: http://127.0.0.1:{port}\ndata-dir: {data}\nsidecar:\n  caches:\n    c:\n      scope: {scope}\n"
-        self.assertEqual(self.check(text.replace("{scope}", "group")), (0, ["✓  well"]))
+        self.assertEqual(self.check(text.replace("{scope}", "group")), (0, ["✓  the settings are valid"]))
         code, lines = self.check(text.replace("{scope}", "node"))
         self.assertEqual((code, len(lines)), (1, 1))
         self.assertIn("give each sidecar a --name", lines[0])
         flags = ["sidecar", "--endpoints", "http://127.0.0.1:1", "--cache", "c:ttl=1d"]
-        self.assertEqual(self.check("", *flags), (0, ["✓  well"]))
+        self.assertEqual(self.check("", *flags), (0, ["✓  the settings are valid"]))
         self.assertEqual(self.check("", "node", "--election-timeout=5")[0], 1)
 
     def test_a_file_without_settings_is_not_well(self):

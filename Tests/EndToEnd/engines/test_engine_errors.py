@@ -224,7 +224,7 @@ class FailedRemovals(Relayed):
         self.fails = lambda method, path: method == "DELETE" and stuck in path
         self.watch_through_relay(ttl="1h")
         self.command("evict", *sorted(self.keys()))
-        self.wait_for_finding("fault", "a:latest cannot be removed, because the engine answers 500: input/output error")
+        self.wait_for_finding("fault", "a:latest cannot be removed, because the container engine answers 500: input/output error")
         self.wait(lambda: engine.names() == {"a", "b"}, "the names of the image that stays")
         self.assertNotIn("lost its name", self.server.text())
         self.heal()

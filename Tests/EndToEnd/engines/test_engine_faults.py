@@ -56,7 +56,7 @@ class StandIns(unittest.TestCase):
         return self.space.own(EngineWatch(self.space / "watch.log", arguments, data, environment(self.space), [])).spawn()
 
     def test_a_wrong_address_is_explained(self):
-        self.assert_refused(69, "the engine cannot be reached: No such file", f"unix://{self.space}/absent.sock")
+        self.assert_refused(69, "the container engine cannot be reached: No such file", f"unix://{self.space}/absent.sock")
         self.assert_refused(64, "write docker, podman or unix:///PATH", "dokcer")
 
     @needs_root
@@ -68,7 +68,7 @@ class StandIns(unittest.TestCase):
         for answer, code, words in [
             (b"220 mail\r\n", 69, "it is not HTTP"), ((200, (b"<html>",)), 69, "not valid JSON"),
             ({"a": 1}, 69, "it names no version"),
-            ((403, {"message": "denied by policy"}), 77, "the engine answers 403: denied by policy"),
+            ((403, {"message": "denied by policy"}), 77, "the container engine answers 403: denied by policy"),
             ({"Version": "17", "ApiVersion": "1.30"}, 69, "API 1.30 is not supported"),
             ({"Version": "99", "ApiVersion": "1.90", "MinAPIVersion": "1.80"}, 69, "API 1.90 is not supported"),
         ]:

@@ -49,7 +49,7 @@ class ByAge(EngineSite):
             self.outlive(staying, lambda: engine.names() == staying and engine.volumes() <= volumes and not self.leftovers())
             self.assertLessEqual({"cache-used", "database"}, engine.original_volumes())
             # A scan that meets one of the short containers reports a use too, and may be the last to do so.
-            self.wait(lambda: "by the engine" in self.command("why", "used:latest"), "a use that the engine has reported")
+            self.wait(lambda: "by the container engine" in self.command("why", "used:latest"), "a use that the engine has reported")
             self.assertIn("child:latest", self.command("ls"))
         self.assertEqual(1, len(engine.get("/containers/json?all=1")))
         self.assertRegex(self.command("why", "stopped"), "(?s)stopped(-too)?:latest.*the stopped container")
@@ -127,7 +127,7 @@ class LastWord(AsksDoctor, EngineSite):
             self.engine("tag", "a", name)
         self.evict_with("a:latest", lambda method, path: method == "DELETE" and "sha256" in path, lambda: self.engine.create("a"))
         self.assertEqual({"a", "b", "c:1"}, self.engine.names())
-        self.wait_for_finding("note", "a:latest stays, because the engine answers 409")
+        self.wait_for_finding("note", "a:latest stays, because the container engine answers 409")
         self.assertNotIn("lost its name", self.server.text())
         self.assert_healthy()
 
@@ -153,7 +153,7 @@ class Gaps(EngineSite):
         self.watch(ttl=f"{TTL}s")
         engine.touch("a")
         engine.stop_daemon()
-        self.wait_for_doctor("the engine cannot be reached")
+        self.wait_for_doctor("the container engine cannot be reached")
         end = time.monotonic() + TTL + 1
         self.wait(lambda: self.server.entries(self.cache, "evicting") or time.monotonic() > end, "the end of the TTL")
         self.assertEqual(1, len(self.server.entries(self.cache, "live")))
@@ -200,7 +200,8 @@ class FirstUse(EngineSite):
         if self.kind is OlderDocker:
             self.assertRegex(self.server.text(), r"\n  local:latest  2.*\(no registry has it\)\n  .*/pushed:1  [\d.]+ KiB\n")
         else:
-            self.assertRegex(self.server.text(), r"local:latest  .*\n  .*/pushed:1  [\d.]+ KiB\nThis engine does not say whether")
+            self.assertRegex(
+                self.server.text(), r"local:latest  .*\n  .*/pushed:1  [\d.]+ KiB\nThis container engine does not say")
 
         self.watcher("--dry-run", ttl="1s").start()
         self.wait(lambda: "local:latest" in self.command("dry-run"), "the list of the dry run")

@@ -128,7 +128,7 @@ class Words(Folder):
     def test_yaml_may_have_any_boolean_and_hidden_characters_are_named(self):
         file = self.space / "node.yaml"
         for line, said in (
-                ("      dry-run: TRUE", "well"), ("      dry-run: Off", "well"), ("\tttl: 1d", "a tab"),
+                ("      dry-run: TRUE", "are valid"), ("      dry-run: Off", "are valid"), ("\tttl: 1d", "a tab"),
                 ("      ttl:\u00a01d", "no-break space"), ("      ttl: 1d\u00a0x", "no-break space")):
             file.write_text(f"sidecar:\n  caches:\n    c:\n      root: {self.root}\n{line}\n")
             self.assertIn(said, self.run_as_user(leasehold(), "check-config", file, check=False).stdout)

@@ -96,7 +96,7 @@ class Site(unittest.TestCase):
     def expect_health(self):
         def is_well():
             said = self.command("doctor")
-            return said.startswith("0") and said.count(".sock; nothing waits") == 3
+            return said.startswith("0") and said.count(".sock; no event waits") == 3
 
         self.wait(is_well, lambda: f"the health in {self.command('doctor')}")
         self.wait(lambda: self.metric("failing") == 0, "the end of the gauge")
@@ -150,7 +150,7 @@ class Sidecars(Site):
 
     def test_a_dead_one_and_its_leftover_names(self):
         self.east.kill()
-        self.expect("callback-c:pipelines@east is not connected; nothing waits", 0)
+        self.expect("callback-c:pipelines@east is not connected; no event waits", 0)
         self.cancel(["p"])
         self.expect("callback-c:pipelines@east is not connected; 1 cancel waits", 1)
         shutil.rmtree(self.space / "sidecar-east")

@@ -132,7 +132,7 @@ class Reports(Site):
         yield
         self.server.call("PUT", "/v1/caches/c/entries/k", {"size": 5})
 
-    @fault("late-eviction", "should have gone long ago.* → raise emit-rate")
+    @fault("late-eviction", "should have expired long ago.* → raise emit-rate")
     def test_evictions_that_are_slowed_down(self):
         self.begin("ttl=1s,emit-rate=1")
         self.subscribe()

@@ -60,7 +60,7 @@ class Gone(unittest.TestCase):
         self.wait_for_reason("old/last", f"{USER} deleted it")
         self.assertIn("Nothing is known", self.command("why", "odl/*", "--cache", "c", code=3).stdout)
         self.register(["new/a"])
-        self.assertIn("Nothing of new/* has gone since", self.command("why", "new/").stderr)
+        self.assertIn("Nothing of new/* has been evicted since", self.command("why", "new/").stderr)
 
     def test_the_limit_of_a_server_is_named(self):
         self.start("c:size=high=1MB;free=15%;free-inodes=5%")

@@ -106,7 +106,7 @@ class Views(unittest.TestCase):
         # The slider, by keyboard: with a shorter TTL a part would have gone.
         page.value("document.querySelector('#ttl').focus()")
         page.press("ArrowLeft")
-        page.wait("document.querySelector('#ttl-effect').innerText.includes('would have gone already')", "the slider's effect")
+        page.wait("document.querySelector('#ttl-effect').innerText.includes('would have expired already')", "the slider's effect")
 
     def test_keys_are_text_and_their_commands_pin_them(self):
         page = self.open("forecast", width=360, phone=True)

@@ -31,13 +31,13 @@ class Blame(FleetSite):
         diligent.stop()
         self.evict("foreign", "other")
         self.expect_faults(PLACES, "^behind is not connected; .*waits.*leasehold forget behind")
-        self.expect_finding(PLACES, "note", "^diligent is not connected; nothing waits")
+        self.expect_finding(PLACES, "note", "^diligent is not connected; no event waits")
         self.assertNotIn("forget diligent", self.command("m1", "doctor").stdout)
 
         self.evict("second")
         self.expect_faults(PLACES, "^behind is not connected", "^diligent is not connected; the oldest eviction that waits for it")
         self.subscribe("diligent")
-        self.expect_finding(PLACES, "well", "^diligent is connected; nothing waits")
+        self.expect_finding(PLACES, "well", "^diligent is connected; no event waits")
         self.subscribe("behind")
         self.expect_faults(PLACES)
 

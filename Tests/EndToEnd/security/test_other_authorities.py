@@ -115,7 +115,7 @@ class Years(FleetSite):
                     replace(folder / file, source)
                 done = run(leasehold(), "check-config", folder / "leasehold.yaml")
                 self.assertEqual(1 if refusal else 0, done.returncode, done.stdout)
-                self.assertIn(refusal or "well", done.stdout)
+                self.assertIn(refusal or "are valid", done.stdout)
 
     def test_the_command_for_production_lasts_ten_years_and_renew_prints_the_installation(self):
         (command,), _ = blocks("docs/cluster.md", "In production")

@@ -223,7 +223,7 @@ class Outcome(aging_site.Site):
     def test_entries_that_stay_far_beyond_their_time_are_a_fault(self):
         self.begin(ttl="1s", silence=None, **{"emit-rate": 1})
         self.upload("file", 300)
-        self.wait_for_finding("aging", "fault", "should have gone long ago", "emit-rate")
+        self.wait_for_finding("aging", "fault", "should have expired long ago", "emit-rate")
         self.assertEqual(0, self.command("set", "emit-rate=1000000").returncode)
         wait_until(lambda: "fault" not in self.findings("aging"), "the recovery")
 

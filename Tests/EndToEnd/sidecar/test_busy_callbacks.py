@@ -85,7 +85,7 @@ class Cancels(test_engine_callback.Site, unittest.TestCase):
         server.socket.listen(2 * CALLS_AT_ONCE)
         self.wait(lambda: len(counts) == len(pipelines), "the calls")
         self.assertEqual(CALLS_AT_ONCE, max(counts))
-        self.expect_doctor(0, "server.sock; nothing waits")
+        self.expect_doctor(0, "server.sock; no event waits")
 
     def test_an_engine_with_one_worker_that_keeps_its_connection_gets_a_burst_in_order(self):
         self.start({"callback": self.address})
@@ -96,7 +96,7 @@ class Cancels(test_engine_callback.Site, unittest.TestCase):
         server.keeps_connections = True
         self.wait(lambda: len(server.calls) == len(pipelines), "the calls")
         self.assertEqual(pipelines, [event["id"] for event in server.events("/pipeline-cancel")])
-        self.expect_doctor(0, "server.sock; nothing waits")
+        self.expect_doctor(0, "server.sock; no event waits")
 
 
 if __name__ == "__main__":

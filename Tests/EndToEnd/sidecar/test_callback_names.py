@@ -67,7 +67,7 @@ class WithoutTheServer:
         self.expect_doctor(1, "there is no such socket; 1 cancel waits", self.node, self.other)
         late = self.serve("other")
         self.wait(lambda: late.events("/pipeline-cancel"), "the cancel at the late server")
-        self.expect_doctor(0, "other.sock; nothing waits", self.node, self.other)
+        self.expect_doctor(0, "other.sock; no event waits", self.node, self.other)
 
         late.stop()
         (self.space / "other.sock").unlink()
@@ -80,7 +80,7 @@ class WithoutTheServer:
         late = self.serve("other")
         self.wait(lambda: self.node.entry("c", "later") is None, "the end of the eviction")
         self.assertEqual(["later"], late.keys())
-        self.expect_doctor(0, "other.sock; nothing waits", self.node, self.other)
+        self.expect_doctor(0, "other.sock; no event waits", self.node, self.other)
 
 
 class AMember(WithoutTheServer, Site):
@@ -123,7 +123,7 @@ class Copies(Site):
             self.wait(lambda server=server: {event["id"] for event in server.events("/pipeline-cancel")} == set(keys),
                       "the cancels")
             self.wait(lambda server=server: set(server.keys()) == set(keys), "the evictions")
-        self.expect_doctor(0, "second.sock; nothing waits", self.node)
+        self.expect_doctor(0, "second.sock; no event waits", self.node)
 
 
 if __name__ == "__main__":

@@ -87,7 +87,7 @@ class Site(SidecarPorts):
         wanted = dict.fromkeys(["used", *keys], "live")
         self.wait(lambda: {key: entry["state"] for key, entry in self.entries("c").items()} == wanted,
                   lambda: f"{keys} in {list(self.entries('c'))}", seconds)
-        self.expect_doctor(0, "server.sock; nothing waits")
+        self.expect_doctor(0, "server.sock; no event waits")
 
 
 class Everywhere(Site):

@@ -43,7 +43,7 @@ class Everywhere(Site):
     def test_it_gets_all_kinds_and_after_an_outage_the_oldest_first(self):
         self.start({"callback": self.address})
         self.expect_subscribers(1)
-        self.expect_doctor(1, "there is no such socket; nothing waits")
+        self.expect_doctor(1, "there is no such socket; no event waits")
         pipelines = names("p", 40)
         self.cancel(*pipelines)
         self.expect_doctor(1, "40 cancels wait, the oldest for")
@@ -54,7 +54,7 @@ class Everywhere(Site):
         server = self.serve(has_one_worker=True)
         self.expect_calls(server, [*pipelines, "good", "late"])
         self.assertEqual(["/pipeline-cancel", "/confirm-resolved", "/confirm-timeout"], [path for path, _ in server.calls[-3:]])
-        self.expect_doctor(0, "server.sock; nothing waits")
+        self.expect_doctor(0, "server.sock; no event waits")
         self.assertEqual(0, server.listings)
 
         self.reload({"callback": {"socket": self.address, "kinds": "confirm-timeout, confirm-resolved"}})
@@ -118,7 +118,7 @@ class OnANode(Everywhere, unittest.TestCase):
         server = self.serve(has_one_worker=True)
         self.expect_subscribers(1)
         self.expect_calls(server, ["both", "only-d", "new"])
-        self.expect_doctor(0, "callback:pipelines@.* nothing waits")
+        self.expect_doctor(0, "callback:pipelines@.* no event waits")
 
 
 class OnEtcd(Everywhere, unittest.TestCase):
@@ -184,7 +184,7 @@ class AsPrinted(unittest.TestCase):
             file.write(filled(setting, {"sidecar:\n": "", "/run/my-engine": self.space.path}))
         self.fleet.start("ci")
         self.start_engine()
-        wait_until(lambda: "engine.sock; nothing waits" in " ".join(self.fleet.doctor("ci").split()), "the subscription")
+        wait_until(lambda: "engine.sock; no event waits" in " ".join(self.fleet.doctor("ci").split()), "the subscription")
         wanted = self.send("calm")
         self.engines[-1].process.send_signal(signal.SIGKILL)
         wanted |= self.send("without-engine")

@@ -94,7 +94,7 @@ class DryRun(Site):
         sidecar["caches"]["blobs"] |= {"dry-run": False, "size": {"high": "1MB"}}
         self.node.reload(sidecar)
         self.wait(lambda: self.node.totals("blobs") == {"live": 6, "evicting": 0}, "the deletion")
-        self.expect_doctor("^(?!.*dry).*server.sock; nothing waits")
+        self.expect_doctor("^(?!.*dry).*server.sock; no event waits")
         self.assertEqual(["expired"], self.server.keys())
 
 

@@ -74,7 +74,7 @@ class FirstSteps(unittest.TestCase):
         self.command(*self.write({"a": 0}))
         wait_until(lambda: self.node.entry("blobs", "a")["idle"] > 2, "some seconds", 20)
         self.assertGreater(self.node.sidecar_metrics()['leasehold_cache_heard_seconds{cache="blobs"}'], 8)
-        self.assertIn("ago, by the HTTP API", self.command("doctor"))
+        self.assertIn("ago, from a server or a command", self.command("doctor"))
 
     def test_the_dry_run_gives_what_a_size_limit_takes(self):
         self.start("blobs:ttl=7d,size=16kB")

@@ -93,7 +93,7 @@ class Janitors(unittest.TestCase):
         wait_until(lambda: figures.items() <= self.standing("wrong").items(), "the janitor's last report")
         self.assertEqual(
             self.doctor("wrong", "janitor"),
-            [("well", "janitor-wrong is connected; nothing waits; 20 files found, 1 absent")])
+            [("well", "janitor-wrong is connected; no event waits; 20 files found, 1 absent")])
 
     def test_a_disk_that_is_mounted_later(self):
         root = self.folder("late", [])

@@ -125,7 +125,7 @@ class OfAFleet(Roots):
         self.assertIn("Forgot the subscribers janitor-c.", fleet.cluster("remove", first))
         rest = [name for name in MEMBERS if name != first]
         self.check_evictions(places[rest[0]], rest, [1])
-        self.expect_doctor(0, "nothing waits", places[rest[1]])
+        self.expect_doctor(0, "no event waits", places[rest[1]])
 
 
 class OnEtcd(Roots):
@@ -216,7 +216,7 @@ class BeforeTheFirstListener:
         server = CalledServer(self.space, self.space / "server.sock")
         self.expect_end(self.node, ["bad"])
         self.assertEqual(["bad"], server.keys())
-        self.expect_doctor(0, "server.sock; nothing waits", self.holder)
+        self.expect_doctor(0, "server.sock; no event waits", self.holder)
 
 
 class ANodesCallback(BeforeTheFirstListener, Site):
@@ -235,7 +235,7 @@ class ANodesCallback(BeforeTheFirstListener, Site):
         self.node.start()
         self.space.own(self.node.subscribe("other", cache="c"))
         self.expect_end(self.node, ["bad"])
-        self.expect_doctor(0, "other is connected; nothing waits", self.node)
+        self.expect_doctor(0, "other is connected; no event waits", self.node)
 
 
 class AnotherMachinesCallback(BeforeTheFirstListener, Site):

@@ -50,7 +50,7 @@ class Parked(unittest.TestCase):
         self.assertEqual({"hopeless"}, set(self.node.entries("c", "evicting")))
         lines.send("kick")
         lines.send(f"ack {lines.expect('evict', key='hopeless')['seq']} gone")
-        self.expect_doctor(0, "nothing waits")
+        self.expect_doctor(0, "no event waits")
 
     def test_they_come_when_the_subscriber_and_the_node_have_restarted(self):
         lines = self.park("1h")

@@ -220,7 +220,7 @@ class APassingRefusal(Limited):
         self.wait(lambda: len(set(self.server.keys())) >= 90, "the refusal of all old blobs")
         is_refusing = False
         self.wait(lambda: self.node.totals("blobs")["live"] <= 100 and len(self.server.keys()) > 90, "the deletions")
-        self.expect_doctor(0, "nothing waits")
+        self.expect_doctor(0, "no event waits")
         self.assertEqual(set(), set(used) & set(self.server.keys()))
 
 
@@ -254,7 +254,7 @@ class Listings(Limited):
 
         self.server = CalledServer(self.space, self.socket, on_list=lambda cache: listing(blobs()))
         self.wait(lambda: len(self.server.keys()) >= 20, "the evictions")
-        self.expect_doctor(0, "nothing waits")
+        self.expect_doctor(0, "no event waits")
         sizes = {key: entry["size"] for key, entry in self.node.entries("blobs").items()}
         self.assertEqual(5, sizes.pop("reported"))
         self.assertEqual(77, sizes.pop("unlisted", 77))

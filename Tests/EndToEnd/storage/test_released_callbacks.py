@@ -53,7 +53,7 @@ class WaitingCalls(unittest.TestCase):
             self.wait(lambda: len(server.calls) >= len(self.wanted[cache]), lambda: f"all calls, after {server.calls},")
             self.wait(lambda: list(self.node.entries(cache)) == ["used"], f"the end of the evicted entries of {cache}")
         self.wait(lambda: self.unanswered() == dict.fromkeys(SUBSCRIBERS, 0), lambda: f"all answers in {self.unanswered()}")
-        self.expect_doctor(0, ".sock; nothing waits")
+        self.expect_doctor(0, ".sock; no event waits")
         for cache, server in servers.items():
             calls = [{"path": path, "body": body} for path, body in sorted(server.calls, key=lambda call: call[1]["seq"])]
             self.assertEqual(self.wanted[cache], known(calls, self.wanted[cache]))

@@ -155,7 +155,7 @@ import Testing
   }
 
   /// This also holds while some entries have already been taken, as after a pause.
-  @Test("Without a rate, nothing waits")
+  @Test("Without a rate, no event waits")
   func liftedRate() {
     var queue = EmissionQueue(rate: 10, now: 0)
     queue.offer((0..<100).lazy.map { EndedEntry(EntryName(cache: "c", key: Bytes("k\($0)")), at: 0) })

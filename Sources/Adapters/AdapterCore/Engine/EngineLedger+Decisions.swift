@@ -31,7 +31,7 @@ extension EngineLedger {
       case .formerMount(let container, let image): "the container \(container) may have mounted it as \(image)"
       case .builtOnPart: "its removal could take a part of a manifest list along"
       case .readOnly: "it is in a read-only store"
-      case .unreadable(let reason): "the engine cannot describe it (\(reason))"
+      case .unreadable(let reason): "the container engine cannot describe it (\(reason))"
       case .pinned(let name): "it is pinned as \(name)"
       case .excluded(let pattern): "it is excluded by \(pattern)"
       case .held: "it has just been used, and a job may need it for its next step"

@@ -18,8 +18,8 @@ package struct EngineSettings: Hashable, Sendable {
     .init("volumes", "list", "none", "Names of the volumes that may be deleted, such as runner-*-cache-*."),
     .init("build-cache", "flag", "true", "Let the container engine prune its build cache that is unused for ttl."),
     .init(
-      "engine-disk", "text", "the engine's data folder",
-      "A folder on the disk where the engine stores its images. `size=free` measures the free space there."),
+      "engine-disk", "text", "the container engine's data folder",
+      "A folder on the disk where the container engine stores its images. `size=free` measures the free space there."),
   ]
   package static let names = table.map(\.name)
   /// The settings of a folder that an engine has too.

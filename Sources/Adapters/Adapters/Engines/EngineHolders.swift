@@ -67,7 +67,7 @@ final class EngineHolders {
         remedy: "\(Self.containerReason): remove those that you do not need with `docker rm` or `podman rm`"),
       Self.holder(
         "logs of containers", measurement.logBytes.map { (name(ofContainer: $0.key), $0.value) },
-        remedy: "remove those containers, or limit their logs with the engine's log option max-size"),
+        remedy: "remove those containers, or limit their logs with the log option max-size"),
       Self.holder(
         "excluded images", excludedImages.map { ($0.name, $0.bytes) },
         remedy: "exclude fewer images, or relax the limit"),

@@ -72,7 +72,7 @@ struct EngineJanitor: JanitorStore {
     let prunedBytes = buildCache.prunedBytes
     if prunedBytes > 0 { parts.append("pruned \(Figures.bytes(prunedBytes)) of build cache") }
     if totals.newer > 0 { parts.append("\(totals.newer) left alone") }
-    if totals.refused > 0 { parts.append("\(totals.refused) refused by the engine") }
+    if totals.refused > 0 { parts.append("\(totals.refused) refused by the container engine") }
     return parts.joined(separator: ", ")
   }
 
@@ -100,7 +100,7 @@ struct EngineJanitor: JanitorStore {
   mutating func work(_ reply: inout JanitorReply, at now: Int64) {
     if let event = waiting.first, monitor.isHearing {
       let isAnswered = monitor.attempt { () throws(EngineMonitor.Failure) in try answer(event, &reply) }
-      if !isAnswered { reply.say("nak", event.sequence, why: "the engine or the store does not answer") }
+      if !isAnswered { reply.say("nak", event.sequence, why: "the container engine or the store does not answer") }
       waiting.removeFirst()
       reply.wantsReport = waiting.isEmpty
     }

@@ -65,7 +65,7 @@ package struct EnginePreview: Sendable {
     let policy = monitor.policy
     let hasLimit = policy.ownSize != nil || policy.freeSpace ?? policy.freeInodes != nil
     lines.append(
-      "The engine does not record when an image was last used. The following are removed unless they are used within "
+      "The container engine does not record when an image was last used. The following are removed unless they are used within "
         + DurationText.text(milliseconds: policy.ttlMilliseconds)
         + (hasLimit ? ", or sooner when space is short:" : ":"))
     // What cannot be fetched again comes first.
@@ -78,7 +78,9 @@ package struct EnginePreview: Sendable {
       lines.append(
         "  and \(rest.count) more, \(rest.count { !$0.mark.isEmpty }) of them in no registry; `leasehold ls` lists all")
     }
-    if !knowsOrigins { lines.append("This engine does not say whether a registry has the images without a mark.") }
+    if !knowsOrigins {
+      lines.append("This container engine does not say whether a registry has the images that have no remark.")
+    }
     lines.append("A removal cannot be undone. --exclude NAME keeps an image.")
   }
 

@@ -75,7 +75,7 @@ struct EngineStatus {
       census.notices.append(
         Notice(
           "note", "\(census.root): the build cache is not pruned, because \(pruneFailure)",
-          remedy: "see the engine's log, or set build-cache=false"))
+          remedy: "see the container engine's log, or set build-cache=false"))
     }
     if session.disk == nil, policy.freeSpace ?? policy.freeInodes != nil {
       census.notices.append(

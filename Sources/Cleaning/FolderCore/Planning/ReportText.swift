@@ -60,7 +60,7 @@ package struct ReportText {
   private var incompleteLines: [String] {
     guard let item = report.incompleteExample else { return [] }
     let more = report.incomplete.entries > 1 ? " (and \(report.incomplete.entries - 1) more)" : ""
-    return ["  \(relative(item.path))\(more) goes because \(item.reason)"]
+    return ["  \(relative(item.path))\(more) is deleted because \(item.reason)"]
   }
 
   private func row(of item: CleaningReport.Item) -> Row {
@@ -87,7 +87,7 @@ package struct ReportText {
 
   /// For a preview of a folder that has entries outside of all profiles and tags.
   package var warningOfMissingEvidence: String {
-    "Only your word says that \(root) is a cache: no profile knows its files, and it has no \(FolderRules.cacheTag). "
+    "Leasehold cannot verify that \(root) is a cache: it belongs to no known tool, and has no \(FolderRules.cacheTag). "
       + "Nothing is known to make these files again."
   }
 

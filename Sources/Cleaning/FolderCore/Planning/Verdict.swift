@@ -62,7 +62,7 @@ package enum KeepReason: Hashable, Sendable {
     case .namedByKeptFile: ("a result of Bazel or a narinfo that stays names it", nil, "")
     case .namedFromOutside(let cache):
       (
-        "a result of Bazel or a narinfo outside of this folder names it, and would have to go first", .fault,
+        "a result of Bazel or a narinfo outside of this folder names it, and has to be deleted first", .fault,
         "clean the whole cache, \(cache)"
       )
     case .referrersReadLater:

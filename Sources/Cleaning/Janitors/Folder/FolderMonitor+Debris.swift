@@ -21,7 +21,7 @@ extension FolderMonitor {
   func remove(abandoned entry: FolderEntry) -> Bool {
     guard host?.link.rules().isPinned(Bytes(entry.path)) == false, folder.remove(abandoned: entry) else { return false }
     status.sayOnce(
-      "deleted \(root.shown(entry.path)): temporary files go when nothing has used them for the TTL", topic: "abandoned"
+      "deleted \(root.shown(entry.path)): temporary files expire after one TTL without use", topic: "abandoned"
     )
     return true
   }

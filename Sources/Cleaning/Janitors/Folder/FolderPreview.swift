@@ -96,7 +96,7 @@ package struct FolderPreview: Sendable {
       if usesLeases, let marks = policy.ownSize {
         lines.append(
           """
-          Above the size limit, entries are evicted until the cache is down to the limit's lower mark, \
+          Above the size limit, entries are evicted until the cache is down to the limit's low threshold, \
           \(Figures.bytes(marks.lowBytes)).
           """)
       }

@@ -194,7 +194,7 @@ struct FolderStatus {
     let remedy = "\(Remedies.Setting.profileOfRunner.rawValue). An entry is then \(runner.profile.summary)"
     switch unit {
     case .depth(let depth) where depth != runner.layout.runner?.fittingDepth:
-      return Notice("fault", "\(start) does not fit it: used and unused files stay or go together", remedy: remedy)
+      return Notice("fault", "\(start) does not fit it: used and unused files share one lease", remedy: remedy)
     case .marker: return Notice("note", "\(start) leaves a part of it uncleaned", remedy: remedy)
     case .depth, .file, .projects: return nil
     }

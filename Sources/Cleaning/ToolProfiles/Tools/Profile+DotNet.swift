@@ -33,7 +33,8 @@ extension Profile {
     let units = outputs.map {
       Unit(parts: ["\($0)/*.dll", "\($0)/*.pdb", "\($0)/runtimes/"], key: "\($0)/assemblies", since: .v05)
     }
-    let keep = Unit.Keep.always("programs keep their data and settings in bin, so only the build's assemblies go")
+    let keep = Unit.Keep.always(
+      "programs keep their data and settings in bin, so only the build's assemblies are deleted")
     let whole = Unit(keeps: [keep], sources: [.sign(source)], since: .v05)
     return Layout(signs: signs, units: units, whole: whole, record: .dotNetOutputs)
   }

@@ -17,7 +17,7 @@ import Wire
 /// `leasehold ccache-storage`: ccache's storage helper. ccache can start it by itself, see `CcacheStart`.
 package struct CcacheStorageCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
-    commandName: "ccache-storage", abstract: "Store what ccache compiles, and report each use to the sidecar.",
+    commandName: "ccache-storage", abstract: "Store ccache's results, and report each use.",
     discussion: """
       ccache 4.13 and later start this helper automatically for `CCACHE_REMOTE_STORAGE=leasehold:/FOLDER`, if the \
       link `ccache-storage-leasehold` to this program is on the PATH. The options below then follow the URL as \

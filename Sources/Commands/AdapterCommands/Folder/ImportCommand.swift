@@ -21,8 +21,7 @@ private let stopRequested = Atomic<Bool>(false)
 package struct ImportCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "import",
-    abstract:
-      "Adopt an existing cache from a directory, an S3 bucket or a list: register each file with its idle time.",
+    abstract: "Register the blobs of a folder, a bucket or a list.",
     discussion: """
       Each file's first lease is shortened by the time for which the file has already been unused, so the first \
       evictions do not wait for a whole TTL. On a terminal, the command shows how much would be evicted at once, \

@@ -30,10 +30,7 @@ package struct JanitorCommand: ParsableCommand {
 
   package static let configuration = CommandConfiguration(
     commandName: "janitor",
-    abstract: """
-      Delete the files of evicted entries from a directory, from an S3 bucket or with a command, and acknowledge \
-      the evictions.
-      """,
+    abstract: "Delete evicted blobs from a folder or another store.",
     discussion: """
       If the file of an evicted entry is missing, the janitor acknowledges the eviction only if it finds other \
       files of the cache at the paths that --root and --layout give. Otherwise evictions wait. The janitor also \

@@ -15,8 +15,9 @@ import Wire
 package struct ReapiCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "reapi",
-    abstract: "Run a proxy in front of a gRPC cache of Bazel, Buck2 or Pants, and report which entries are used.",
+    abstract: "Report the hits of a gRPC cache, as a proxy.",
     discussion: """
+      It is for Bazel, Buck2 and Pants. \
       The proxy forwards every call to --upstream, and answers none itself. It reports to the sidecar the entries \
       that clients find in the cache or upload to it. GET /metrics on the same port shows how many reports were \
       lost.

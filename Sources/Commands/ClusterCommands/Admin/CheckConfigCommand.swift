@@ -7,7 +7,7 @@ import SidecarCore
 /// `leasehold check-config`: finds out whether a service could start with a configuration, without starting it.
 package struct CheckConfigCommand: ParsableCommand {
   package static let configuration = CommandConfiguration(
-    commandName: "check-config", abstract: "Check a config file, and name the line of each error.",
+    commandName: "check-config", abstract: "Check a config file, and name each wrong line.",
     usage: """
       leasehold check-config FILE
       leasehold check-config node FLAGS…
@@ -77,6 +77,6 @@ package struct CheckConfigCommand: ParsableCommand {
     }
     for fault in faults { print("✗  \(fault)") }
     guard faults.isEmpty else { throw ExitCode.failure }
-    print("✓  well")
+    print("✓  the settings are valid")
   }
 }

@@ -199,7 +199,7 @@ package struct SnapshotCommand: ParsableCommand {
 package struct VerifyCommand: ParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "verify",
-    abstract: "Check a stopped member's data directory: the state file, the log and every checksum.",
+    abstract: "Check the data directory of a stopped member.",
     discussion: "Nothing is changed. The exit code is 1 when something is damaged.")
 
   @Option(help: "The member's data directory.")

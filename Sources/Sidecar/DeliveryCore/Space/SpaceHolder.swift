@@ -29,7 +29,7 @@ package struct SpaceHolder: Hashable, Sendable {
       SpaceHolder(
         "\(kept == nil ? "entries" : "recently used entries") of \(root)",
         bytes: bytes - pinnedBytes - undeletableBytes,
-        remedy: "they are kept because a build may need them, or go more slowly than new ones come; relax the limit"),
+        remedy: "they are kept because a build may need them, or uploads are faster than deletions; relax the limit"),
     ]
   }
 

@@ -63,7 +63,8 @@ extension Advisor {
     if let twice = advice.sizes.first(where: { $0.limitBytes == twiceBytes }) {
       sentences.append("With twice the space you would have \(Self.rebuilds(twice.missesChange(from: present))).")
     } else if twiceBytes != nil {
-      sentences.append("What twice the space would save is not known: entries would still go within their window.")
+      sentences.append(
+        "What twice the space would save is not known: entries would still be evicted within their window.")
     }
     if let enoughBytes = advice.enoughBytes {
       sentences.append("A size limit of \(Figures.bytes(enoughBytes)) would do.")

@@ -50,7 +50,8 @@ struct AgingDiagnosis {
     let oldest = "the oldest entry was used \(Self.words(idle)) ago"
     if survey.overdue.entries > 0 {
       return Finding(
-        .fault(.lateEviction), cache.name, .aging, "\(Self.words(survey.overdue)) should have gone long ago; \(oldest)",
+        .fault(.lateEviction), cache.name, .aging,
+        "\(Self.words(survey.overdue)) should have expired long ago; \(oldest)",
         remedy: cache.hasEmitRate
           ? "raise emit-rate in the cache's policy"
           : "see the log of the sidecar that is the evictor to find out what blocks evictions"
@@ -117,7 +118,7 @@ struct AgingDiagnosis {
     let slowest = cache.subscribers.max { cache.waitedMilliseconds(for: $0) < cache.waitedMilliseconds(for: $1) }
     return Finding(
       .fault(.lateEviction), cache.name, .size,
-      "evictions fall behind the uploads: the store has grown to \(Figures.bytes(stored)), above its hard mark",
+      "evictions fall behind the uploads: the store has grown to \(Figures.bytes(stored)), above its hard threshold",
       remedy: cache.hasEmitRate
         ? "raise emit-rate in the cache's policy"
         : "let \(slowest?.name ?? "the subscriber") answer its evictions faster, or slow the uploads down")

@@ -26,7 +26,7 @@ struct EngineCallbackDiagnosis {
   private var owed: String {
     guard subscriber.events != nil else { return "the waiting events could not be counted" }
     let count = events.cancels + events.others
-    guard count > 0 else { return events.isWhole ? "nothing waits" : "the store keeps old events for it" }
+    guard count > 0 else { return events.isWhole ? "no event waits" : "the store keeps old events for it" }
     let parts = [(events.cancels, "cancel"), (events.others, "confirmation")].filter { $0.0 > 0 }
     let what = (events.isWhole ? "" : "at least ") + parts.map { Figures.count($0, $1) }.joined(separator: " and ")
     let time = waitedMilliseconds.map { Figures.duration(seconds: Double($0) / 1_000) }

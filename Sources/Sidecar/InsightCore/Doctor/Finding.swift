@@ -287,6 +287,6 @@ package struct Diagnosis: Hashable, Sendable {
           "the sidecar's clock was moved \(words(checkup.clockShiftMilliseconds)) while it ran, or its machine slept",
           remedy: "leases do not depend on that clock, but certificates and displayed times do"))
     }
-    return findings.isEmpty ? [Finding(.well, .clock, "right")] : findings
+    return findings.isEmpty ? [Finding(.well, .clock, "the system clock looks right")] : findings
   }
 }

@@ -59,7 +59,7 @@ struct HearingDiagnosis {
       .note, cache.name, .hearing,
       "the sidecar \(name) is not attached, so the uses that are reported to it are missing",
       remedy: "entries do not expire until it is back, for a day at most; \(removal)"
-        + "nothing waits for a sidecar with --temporary")
+        + "no event waits for a sidecar with --temporary")
   }
 
   // MARK: Without a fault
@@ -105,7 +105,7 @@ struct HearingDiagnosis {
         "\(key) \(ago), says \(latest.kind == .folder ? Self.reporter(of: latest) : latest.source)")
     }
     if here == nil, let folder = cache.hooks.first(where: { $0.kind == .folder }) { return unused(folder) }
-    let place = isHere ? "by the HTTP API or a subscriber's keep" : origin(ofReportBefore: heard)
+    let place = isHere ? "from a server or a command" : origin(ofReportBefore: heard)
     return Finding(.well, cache.name, .hearing, "the last report came \(ago), \(place)")
   }
 
@@ -145,7 +145,7 @@ struct HearingDiagnosis {
   }
 
   private static func reporter(of hook: Checkup.Hook) -> String {
-    hook.source.namesEngine ? "the engine" : "the kernel"
+    hook.source.namesEngine ? "the container engine" : "the kernel"
   }
 
   private func unused(_ folder: Checkup.Hook) -> Finding {

@@ -164,7 +164,7 @@ struct JanitorDiagnosis {
 
   private var owed: String {
     guard cache.isCounted else { return "the pending evictions are being counted" }
-    guard cache.owed > 0 else { return "nothing waits" }
+    guard cache.owed > 0 else { return "no event waits" }
     let time = cache.owedMilliseconds.map { Figures.duration(seconds: Double($0) / 1_000) }
     if cache.owed == 1 { return "1 eviction waits" + (time.map { " for \($0)" } ?? "") }
     return "\(Figures.count(cache.owed)) evictions wait" + (time.map { ", the oldest for \($0)" } ?? "")
@@ -173,7 +173,7 @@ struct JanitorDiagnosis {
   /// The same, without the evictions that wait only for others.
   private func owed(by subscriber: Checkup.Subscriber) -> String {
     switch subscriber.backlog {
-    case .caughtUp: cache.owed > 0 ? "nothing waits for it" : "nothing waits"
+    case .caughtUp: cache.owed > 0 ? "no event waits for it" : "no event waits"
     case .oldest(let waited) where waited != cache.owedMilliseconds:
       "the oldest eviction that waits for it is \(Figures.duration(seconds: Double(waited) / 1_000)) old"
     case .oldest, .unknown: owed
@@ -356,7 +356,8 @@ struct JanitorDiagnosis {
       if disk.isStalled, isShort {
         return Finding(
           .fault(.fullCacheDisk), cache.name, .disk, "\(text); the last deletions have freed next to nothing",
-          remedy: "snapshots, hard links, reflinks or open files hold the blocks: remove them. Old entries still go")
+          remedy:
+            "snapshots, hard links, reflinks or open files hold the blocks: remove them. Old entries are still evicted")
       }
       let isBelowHardMark = subscriber.diskVerdict?.isBelowHardMark == true
       let hasLateEvictions = cache.waitedMilliseconds(for: subscriber) > Self.urgentMilliseconds
@@ -388,7 +389,8 @@ struct JanitorDiagnosis {
           .note, cache.name, .disk,
           "\(text); the cache's entries have \(Figures.bytes(cache.liveBytes)), which are not there",
           remedy:
-            "check that this is the disk with the blobs; after a loss of the blobs, their entries go when it is short")
+            "check that this is the disk with the blobs; after a loss of the blobs, their entries are evicted when it is short"
+        )
       }
       guard percent < Self.fullPercent else { return Finding(.well, cache.name, .disk, text) }
       return Finding(

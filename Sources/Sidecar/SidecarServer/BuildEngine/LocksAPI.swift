@@ -80,7 +80,7 @@ struct LocksAPI: Sendable {
   ) async throws(SidecarStoreError) -> HTTPResponse? {
     guard let worker, try await locks.isForeign(name, lease, to: worker) else { return nil }
     let detail = "the candidate \(Locks.id(of: lease)) of the lock \(name) does not belong to the worker \(worker)"
-    return .problem(403, "\(detail): only its own machine or an engine may renew or release it", field: "candidate")
+    return .problem(403, "\(detail): only its own machine or a CI engine may renew or release it", field: "candidate")
   }
 
   private func renew(_ name: String, _ lease: LeaseID, worker: String?, _ responder: any HTTPResponder) {

@@ -35,7 +35,7 @@ struct CallbackMetrics {
     var text = MetricsText()
     text.family(
       "leasehold_callback_failing", "gauge",
-      "1 while `leasehold doctor` has a fault for the callback of this `cache` and `machine`. That of a CI engine has no cache."
+      "1 while `leasehold doctor` has a fault for the callback of this `cache` and `machine`. For a CI engine, `cache` is empty."
     )
     for callback in callbacks { text.sample(callback.labels, callback.isFailing ? 1 : 0) }
     text.family("leasehold_callback_waiting_events", "gauge", "Cancels and confirmations that wait for the callback.")

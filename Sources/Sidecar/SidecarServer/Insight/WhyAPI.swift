@@ -79,7 +79,8 @@ struct WhyAPI: Sendable {
   /// The chronicle stores the reports of an engine as those of a folder.
   static func namingEngine(in text: String, of cache: SidecarCache, _ sidecar: Sidecar) -> String {
     guard sidecar.hearing.ears(of: cache.name).keys.contains(where: \.namesEngine) else { return text }
-    return text.replacing("by the kernel", with: "by the engine").replacing("of the folder", with: "of the engine")
+    return text.replacing("by the kernel", with: "by the container engine").replacing(
+      "of the folder", with: "of the container engine")
   }
 
   private static func present(_ view: EntryView, _ aging: Aging) -> EntryStory.Present {

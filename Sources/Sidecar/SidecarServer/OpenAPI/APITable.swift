@@ -59,7 +59,8 @@ package enum APITable {
       jsonBody: "Policy",
       [
         .json(
-          200, "The entries that would get a shorter TTL, expire immediately, or go for a changed limit on space.",
+          200,
+          "The entries that would get a shorter TTL, expire immediately, or be evicted for a changed limit on space.",
           "TTLEffect"),
         bad, noCache,
       ]

@@ -29,7 +29,7 @@ extension APITable {
       "GET", "/v1/caches/{cache}/disk",
       """
       What the cache's folder or container engine holds on its disk: `parts` by kind, the 100 least recently used things \
-      that a limit can take (`next`), and the 100 largest that cannot go now (`kept`). The answer has only `cache` unless \
+      that a limit can take (`next`), and the 100 largest that cannot be deleted now (`kept`). The answer has only `cache` unless \
       this process keeps the folder or the engine, and its janitor answers within five seconds.
       """,
       [

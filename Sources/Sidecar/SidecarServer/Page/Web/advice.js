@@ -41,11 +41,11 @@ function showRegret(ages, evictions) {
   const regrets = total(ages, 'regrets');
   const rows = ages.map((bin, index) => ({ ...bin, from: ages[index - 1]?.to ?? 0 })).filter((bin) => bin.regrets > 0);
   if (evictions === 0) {
-    say('regret', 'Nothing has gone yet');
+    say('regret', 'Nothing has been evicted yet');
     say('regret-more', '');
   } else if (regrets === 0) {
     say('regret', 'None');
-    say('regret-more', 'Nothing that went was asked for again.');
+    say('regret-more', 'No evicted entry was requested again.');
   } else {
     say('regret', `${many(regrets, 'miss')}, ${bytes(total(ages, 'regret_bytes'))}`);
     say('regret-more', `${percent(regrets / evictions)} of the evicted entries were asked for again.`);

@@ -82,7 +82,7 @@ const fullness = (disk) => `${bytes(disk.free)} of ${bytes(disk.size)} are free 
 function outlook(disk) {
   if (disk.floor === 0) return 'No minimum of free space is set, so only time and size limits delete.';
   return disk.free < disk.floor
-    ? `That is less than the minimum of ${bytes(disk.floor)}, so whatever can go is deleted, the least recently used first.`
+    ? `That is less than the minimum of ${bytes(disk.floor)}, so entries are deleted early, the least recently used first.`
     : `When less than ${bytes(disk.floor)} is free, the least recently used things are deleted.`;
 }
 

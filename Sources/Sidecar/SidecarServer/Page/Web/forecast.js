@@ -111,7 +111,7 @@ function showEffect({ gone, part }) {
   if (ttl === future.ttl) return say('ttl-effect', `It is ${words(ttl)}. Move the slider to see another future.`);
   const among = part ? ` of ${part.name}` : '';
   const sentences = [ttl < future.ttl
-    ? `About ${amount(gone)}${among} would have gone already.`
+    ? `About ${amount(gone)}${among} would have expired already.`
     : `What is there now${among} would stay about ${words(ttl - future.ttl)} longer.`];
   const option = options.find((one) => one.ttl === ttl);
   if (option) {
@@ -173,8 +173,8 @@ export async function showForecast() {
     const pinned = future.pinned.entries ? `, ${count(future.pinned.entries)} of them pinned` : '';
     say('forecast-fact', future.state === 'counting' ? `Counting: ${many(future.live.entries, 'entry')} so far`
       : future.evicting.entries ? `${amount(future.evicting)} are being evicted`
-        + (first.entries ? `, and ${amount(first)} more go ${soon}` : '')
-      : first.entries ? `${amount(first)} go ${soon}, unless used` : `No entries go ${soon}`);
+        + (first.entries ? `, and ${amount(first)} more expire ${soon}` : '')
+      : first.entries ? `${amount(first)} expire ${soon}, unless used` : `No entries expire ${soon}`);
     say('forecast-more', (future.state === 'counting' ? '' : `${route.cache} holds ${amount(future.live)}${pinned}. `)
       + `Each use keeps an entry for another ${words(future.ttl)}.`);
     setStops();
