@@ -20,7 +20,7 @@ import page_handlers
 from harness import REPOSITORY, Background, Sidecar, free_port, leasehold, listens, run, wait_until
 from preloads import compiled
 from privileges import WITHOUT_PRIVILEGES, on_own_disk
-from task_pages import fenced
+from task_pages import EARLIER, fenced, section
 
 SOURCE = Path(os.environ.get("SUBSCRIBERS_FROM", REPOSITORY))
 OLD_SECONDS = 86_400
@@ -123,17 +123,15 @@ class Kind:
 
 
 class Guide(Kind):
-    PAGE = SOURCE / "docs/reference/subscriber.md"
-
     def command(self):
-        (script,) = fenced(self.PAGE, "Delete what is evicted", "python")
+        (script,) = fenced("docs/reference/events.md", "Delete what is evicted", "python")
         name = [] if self.name == "mine" else [self.name]
         return [sys.executable, "-c", script, self.node.events_path, self.cache, self.folder / "blobs.db", *name]
 
-    @classmethod
-    def pasted(cls, commands, node):
+    @staticmethod
+    def pasted(commands, node):
         """Runs commands of the page after its function `sql`, for blobs.db in the working directory."""
-        function = re.search(r"(?m)^sql\(\).*", cls.PAGE.read_text())[0]
+        function = re.search(r"(?m)^sql\(\).*", section(EARLIER, "Report uploads and hits"))[0]
         script = re.sub(r"(?<=--unix-socket )\S+", str(node.api_path), f"{function}\n{commands}")
         return ["bash", "-ec", script.replace("sudo ", "")]
 

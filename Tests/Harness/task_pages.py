@@ -4,15 +4,20 @@ import re
 
 from harness import REPOSITORY
 
+# The steps of the last release's manual that the present one does not show.
+EARLIER = "Tests/EndToEnd/manual/earlier-manual.md"
 FENCED = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
-def fenced(page, title, language):
-    """The blocks in one language, from a section of a page. Without a title, from the whole page."""
+def section(page, title):
+    """Without a title, the whole page."""
     text = (REPOSITORY / page).read_text()
-    if title:
-        text = text.split(f"\n## {title}\n")[1].split("\n## ")[0]
-    return [block for kind, block in FENCED.findall(text) if kind == language]
+    return text.split(f"\n## {title}\n")[1].split("\n## ")[0] if title else text
+
+
+def fenced(page, title, language):
+    """The blocks in one language, from a section of a page."""
+    return [block for kind, block in FENCED.findall(section(page, title)) if kind == language]
 
 
 def blocks(page, title=""):

@@ -131,7 +131,7 @@ def _key(names):
 
 
 def _usual_names(flag, command):
-    """The variable and the key that follow from the rule in docs/reference/flags.md."""
+    """The variable and the key that follow from the rule in docs/reference/settings.md."""
     prefix = "ETCD" if command == "node" and not flag.startswith("sidecar-") else "LEASEHOLD"
     return f"{prefix}_{flag.upper().replace('-', '_')}", re.sub("^sidecar-", "sidecar.", flag)
 

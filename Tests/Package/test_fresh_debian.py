@@ -9,7 +9,7 @@ from debian_package import built, fresh_debian, output, released
 from failing_device import FailingDevice
 from harness import REPOSITORY, Workspace, run, wait_until
 from privileges import needs_namespaces
-from task_pages import blocks, quoted
+from task_pages import EARLIER, blocks, quoted
 
 API = "--api unix:/run/leasehold/api.sock"
 URL = "http://127.0.0.1:8080/cache"
@@ -229,7 +229,7 @@ class FreshDebian(unittest.TestCase):
 
     def test_an_upgrade_changes_no_setting_and_restarts_all_services(self):
         self.install_cache(f"/packages/{released(self.packages, RELEASE).name}")
-        self.follow("docs/install.md", "A separate janitor")
+        self.follow(EARLIER, "A separate janitor")
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
         policy = json.loads(self.policy())["policy"]
@@ -252,7 +252,7 @@ class FreshDebian(unittest.TestCase):
         self.install_cache()
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
-        self.follow("docs/install.md", "A separate janitor")
+        self.follow(EARLIER, "A separate janitor")
         self.assertEqual(2, len(self.programs()))
         self.put("ef/gh")
         self.wait_for_entry("ef/gh")
@@ -291,9 +291,9 @@ class FreshDebian(unittest.TestCase):
 
     def test_the_sidecar_works_on_an_existing_etcd(self):
         self.install_cache()
-        self.machine.check(quoted("docs/install.md", "systemctl disable"))
+        self.machine.check(quoted("docs/reference/etcd.md", "systemctl disable"))
         self.install("etcd-server")
-        self.machine.check(quoted("docs/install.md", "systemctl enable"))
+        self.machine.check(quoted("docs/reference/etcd.md", "systemctl enable"))
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
         self.assert_eviction_deletes("ab/cd")

@@ -8,7 +8,7 @@ from booted_machine import Machine
 from debian_package import built, released
 from harness import Workspace, wait_until
 from privileges import needs_namespaces
-from task_pages import blocks, filled, quoted
+from task_pages import EARLIER, blocks, filled, quoted
 
 INSTALL_SECONDS = 120
 # This release has one group for the files and the sockets.
@@ -66,14 +66,14 @@ class Groups(unittest.TestCase):
         self.assert_web_user_is_kept_out()
         self.upload("ab/cd/ef")
         self.evict("ab/cd/ef")
-        self.paste(filled(blocks("docs/watch.md", "A shared folder")[0][0], {"100GB": "1MB"}))
+        self.paste(filled(blocks(EARLIER, "A shared folder")[0][0], {"100GB": "1MB"}))
         self.paste(f"runuser -u www-data -- touch {CACHES}/builds/object")
         self.assert_only_ticks()
 
         self.paste("dpkg --install /new.deb")
         self.assert_web_user_is_kept_out()
 
-        (proxy,), (locations,) = blocks("docs/reference/access.md", "Behind a reverse proxy")
+        (proxy,), (locations,) = blocks("docs/security.md", "Behind a reverse proxy")
         self.paste(filled(proxy, {"passwd -6": "passwd -6 secret"}))
         self.paste(f"cat >/etc/nginx/conf.d/page.conf <<'END'\nserver {{ listen 127.0.0.1:8081;\n{locations}}}\nEND")
         self.paste("systemctl restart nginx")
@@ -87,7 +87,7 @@ class Groups(unittest.TestCase):
     def test_the_recipe_for_a_separate_janitor_lets_nginx_report(self):
         self.install()
         self.upload("ab/cd")
-        self.paste(blocks("docs/install.md", "A separate janitor")[0][0])
+        self.paste(blocks(EARLIER, "A separate janitor")[0][0])
         self.upload("ef/gh")
         self.evict("ab/cd")
         self.assert_only_ticks()

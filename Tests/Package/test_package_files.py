@@ -4,6 +4,7 @@ import re
 import unittest
 
 from debian_package import built, output
+from harness import REPOSITORY
 
 SETTINGS = [
     f"/usr/share/leasehold/{form}{name}" for form in ("", "reported/")
@@ -39,6 +40,13 @@ class PackageFiles(unittest.TestCase):
         listing = [line.split()[5] for line in output("dpkg-deb", "--contents", built()).splitlines()]
         # Later releases have no /lib of its own.
         self.assertLessEqual(FILES, {path.removeprefix(".").replace("/usr/lib/systemd", "/lib/systemd") for path in listing})
+
+    def test_the_package_and_the_archive_have_the_manual_and_the_example_of_the_readme(self):
+        pages = [path.relative_to(REPOSITORY) for path in REPOSITORY.glob("docs/**/*.md")]
+        files = ["README.md", "CHANGELOG.md", "examples/callback-server", "Config/compose.yaml", *pages]
+        listing = output("dpkg-deb", "--contents", built()).split()
+        self.assertEqual([], [file for file in files if f"./usr/share/doc/leasehold/{file}" not in listing])
+        self.assertEqual([], [file for file in files if not (built().parent / "leasehold" / file).is_file()])
 
     def test_it_has_no_file_in_etc_that_an_upgrade_would_replace(self):
         listing = [line.split() for line in output("dpkg-deb", "--contents", built()).splitlines()]

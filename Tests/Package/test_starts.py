@@ -13,7 +13,7 @@ from docker_pods import started_pods
 from harness import REPOSITORY, Workspace, leasehold, wait_until
 from privileges import needs_namespaces
 from shipped import CONFIG
-from task_pages import blocks, fenced, filled
+from task_pages import EARLIER, blocks, fenced, filled
 
 SERVER_URL = "http://127.0.0.1:8090"
 SIDECAR = "build-cache-leasehold-1"
@@ -61,7 +61,7 @@ class Containers(unittest.TestCase):
         self.assertEqual("0", self.docker("inspect", "--format", "{{.RestartCount}}", SIDECAR))
 
     def test_leasehold_calls_a_server_in_another_container_also_after_both_were_replaced(self):
-        (file,) = fenced("docs/reference/servers.md", "Between two containers", "yaml")
+        (file,) = fenced(EARLIER, "Between two containers", "yaml")
         self.docker.space.path.joinpath("called.yaml").write_text(file)
         compose = "docker compose --file called.yaml"
         ask = "docker exec called-cache-leasehold-1 leasehold"

@@ -27,17 +27,19 @@ struct Leasehold: AsyncParsableCommand {
     commandName: "leasehold",
     abstract: "Deletes what your build cache no longer uses.",
     discussion: """
-      Run it beside a cache, and report each hit. An entry without a hit for seven days becomes an event on a socket. \
-      Here, keys below demo/ get seven seconds:
+      Each blob has a lease, and a hit renews it. When the lease ends, Leasehold makes a callback: it sends POST /evict \
+      to your server's Unix socket. In this example, leases last five seconds, and only the blob `used` gets hits:
 
-        leasehold cluster init localhost --cache 'blobs:rules=demo/;ttl=7s'
-        leasehold node --config-file cluster/m1/leasehold.yaml >node.log 2>&1 &
-        leasehold hit demo/a --cache blobs
-        curl --unix-socket cluster/m1/events.sock 's/v1/events?name=me&wait=30s'
-        curl --unix-socket cluster/m1/events.sock 's/v1/ack?name=me' -d 'ack 1'
-        leasehold forget me --cache blobs
+        leasehold node --cache blobs:ttl=5s,callback=unix:callback.sock &>node.log &
+        ./callback-server --root blobs --callback callback.sock \\
+          --sidecar default.etcd/api.sock 2>server.log &
+        curl -s --retry 9 --retry-connrefused -X PUT -d hello \\
+          127.0.0.1:8090/{used,unused}
+        for n in {1..12}; do curl -so /dev/null 127.0.0.1:8090/used; sleep 1; done
+        ls blobs
 
-      For a folder on this machine, one command is enough: leasehold watch DIR
+      Copy callback-server from the repository's folder Examples, or from /usr/share/doc/leasehold/examples. The manual \
+      is in the folder docs beside either.
       """,
     version: Version.line,
     // These are hidden.
@@ -48,16 +50,16 @@ struct Leasehold: AsyncParsableCommand {
   /// Every command states its name. Deriving one from its type costs each start four milliseconds.
   private static let groups = [
     CommandGroup(
-      name: "Sidecar",
+      name: "Common",
       subcommands: [
-        NodeCommand.self, SidecarCommand.self, DoctorCommand.self, OpenCommand.self, ListCommand.self, ShowCommand.self,
-        WhyCommand.self, SetCommand.self,
+        NodeCommand.self, HitCommand.self, ListCommand.self, WhyCommand.self, SetCommand.self, PinCommand.self,
+        EvictCommand.self, DoctorCommand.self, OpenCommand.self, WatchCommand.self,
       ]),
     CommandGroup(
       name: "Cache",
       subcommands: [
-        TopCommand.self, AdviseCommand.self, DryRunCommand.self, HitCommand.self, EvictCommand.self, PinCommand.self,
-        UnpinCommand.self, ImportCommand.self, CopyCommand.self, ForgetCommand.self,
+        ShowCommand.self, TopCommand.self, AdviseCommand.self, DryRunCommand.self, UnpinCommand.self,
+        ImportCommand.self, CopyCommand.self, ForgetCommand.self,
       ]),
     CommandGroup(
       name: "CI engine",
@@ -65,13 +67,13 @@ struct Leasehold: AsyncParsableCommand {
         PipelineCommand.self, ConfirmCommand.self, LockCommand.self, ElectCommand.self, ServiceCommand.self,
       ]
     ),
-    CommandGroup(
-      name: "Folder", subcommands: [WatchCommand.self, ScanCommand.self, CleanCommand.self, UndoCommand.self]),
+    CommandGroup(name: "Folder", subcommands: [ScanCommand.self, CleanCommand.self, UndoCommand.self]),
     CommandGroup(name: "Adapter", subcommands: [JanitorCommand.self, ReapiCommand.self, CcacheStorageCommand.self]),
     CommandGroup(
       name: "Administration",
       subcommands: [
-        ClusterCommand.self, CheckConfigCommand.self, SnapshotCommand.self, VerifyCommand.self, PKICommand.self,
+        ClusterCommand.self, SidecarCommand.self, CheckConfigCommand.self, SnapshotCommand.self, VerifyCommand.self,
+        PKICommand.self,
         CompletionsCommand.self,
       ]),
   ]

@@ -264,8 +264,8 @@ class Guide(Once):
 
     def setUp(self):
         super().setUp()
-        (self.github,) = fenced("docs/ci-job.md", "GitHub Actions", "yml")
-        (self.gitlab,) = fenced("docs/ci-job.md", "GitLab CI", "yml")
+        (self.github,) = fenced("docs/runners.md", "GitHub Actions", "yml")
+        (self.gitlab,) = fenced("docs/runners.md", "GitLab CI", "yml")
         self.root = self.folder(self.home / "checkout")
         archive = self.folder(self.space / "package/leasehold")
         (archive / "leasehold").symlink_to(leasehold())

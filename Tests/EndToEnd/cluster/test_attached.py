@@ -314,7 +314,7 @@ class Rights(Attached):
                        "--cert", self.fleet.folder / "a/client.crt")
         self.assertIn("m1, m2, m3", said)
         wait_until(lambda: self.fleet.call("a", "POST", "/v1/caches/c/hit/k")[0] == 503, "the end of the session")
-        self.assertIn("a is revoked, and stays so", self.fleet.typed(quoted("docs/cluster.md", "cluster renew")))
+        self.assertIn("a is revoked, and stays so", self.fleet.typed(quoted("docs/cluster.md", "cluster renew$")))
         self.assertEqual(0, self.fleet.curl("m1", "GET", "/v1/status", holder="a")[0])
         self.assertEqual(200, self.fleet.curl("m1", "GET", "/v1/status")[0])
 
@@ -349,7 +349,7 @@ class Members(Attached):
         self.fleet.start("m4")
         self.assertEqual([*MEMBERS, "m4"], self.names())
         self.assertEqual(1, len(list(self.fleet.folder.glob("m4/data*/member/IDENTITY"))))
-        self.fleet.typed(quoted("docs/cluster.md", "cluster remove", {"m2": "m1"}))
+        self.fleet.typed(quoted("docs/cluster.md", "cluster remove m2", {"m2": "m1"}))
         self.fleet.processes["m1"].process.wait(30)
         self.assertEqual(["m2", "m3", "m4"], self.names())
         hearers = checked("etcdctl", *self.fleet.tls(), "--endpoints", self.fleet.url("m2", port=0),

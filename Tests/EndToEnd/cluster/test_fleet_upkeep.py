@@ -36,7 +36,7 @@ class Replacement(FleetSite):
 
     def test_sidecars_outlive_all_three_members_without_a_copied_file_and_the_new_members_can_be_restored(self):
         self.form()
-        self.fleet.typed(quoted("docs/attached-machines.md", "renew --host", {"cluster.example": BALANCER}))
+        self.fleet.typed(quoted("docs/cluster.md", "renew --host", {"cluster.example": BALANCER}))
         self.fleet.start(*MEMBERS)
         balancer = self.start_balancer(MEMBERS + [f"new-{name}" for name in MEMBERS])
         self.attach("server")
@@ -180,7 +180,7 @@ class Verdict(FleetSite):
         self.add_root("runners", None, "--temporary")
         self.hit("runners", "k")
         listener = self.space.own(LineClient(self.space / "runners/events.sock"))
-        (request,) = fenced("docs/attached-machines.md", "Runners that come and go", "text")
+        (request,) = fenced("docs/reference/events.md", "Subscribing", "text")
         listener.send(request.strip())
         listener.expect("hello")
         self.expect_finding(["m1"], "well", "janitor-c@.* is connected")

@@ -49,7 +49,7 @@ class ModuleNames(unittest.TestCase):
         self.assertEqual(set(), TAKEN - names, "these names are free again: delete them here and in the manual")
 
     def test_the_manual_lists_the_other_names(self):
-        page = (REPOSITORY / "docs/reference/client-library.md").read_text()
+        page = (REPOSITORY / "docs/swift-server.md").read_text()
         listed = page.split("## Names that are taken")[1].split("and these:")[1].split("\n## ")[0]
         self.assertEqual(TAKEN, set(re.findall(r"`(\w+)`", listed)))
 

@@ -67,10 +67,7 @@ class Schemas(unittest.TestCase):
         SETTINGS.check_schema(SETTINGS.schema)
         texts = [(REPOSITORY / "Config" / name).read_text() for name in ("leasehold.yaml", "node.yaml", "sidecar.yaml")]
         for page in (REPOSITORY / "docs").rglob("*.md"):
-            blocks = re.findall(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL)
-            # Tests/Package starts the files for Compose.
-            texts += [block for block in blocks if "\nservices:\n" not in block]
-            texts += [f"caches:\n{line}" for line in re.findall(r"caches:/a\\(.*?)' ", page.read_text())]
+            texts += re.findall(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL)
         self.assertGreater(len(texts), 7)
         for text in texts:
             SETTINGS.validate(yaml.safe_load(text))

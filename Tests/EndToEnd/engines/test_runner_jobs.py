@@ -177,8 +177,8 @@ class PressureAsRoot(Pressure):
 class Guide(RunnerSite):
     def test_the_guide_works_as_written_on_a_disk_without_a_free_byte(self):
         engine, runner = self.engine, GitHub(self.home)
-        (scan, watch), _ = blocks("docs/ci-runner.md", "Watch the runner")
-        (doctor, ask), (shown,) = blocks("docs/ci-runner.md", "Look at it")
+        (scan, watch), _ = blocks("docs/runners.md", "Watch the runner")
+        (doctor, ask), (shown,) = blocks("docs/runners.md", "Look at it")
         del self.variables["XDG_STATE_HOME"]
         engine.make("postgres:16")
         self.as_runner(runner.install() + runner.past_job("old", days=5, megabytes=30)

@@ -69,7 +69,7 @@ class Moving(unittest.TestCase):
         return server
 
     def test_the_commands_of_the_manual(self):
-        there, back, mirror, compare = blocks("docs/reference/etcd-compatibility.md", "From etcd and back")[0]
+        there, back, mirror, compare = blocks("docs/reference/etcd.md", "From etcd and back")[0]
         server = self.serve("etcd --data-dir first")
         self.fill()
         server = self.move(server, there)

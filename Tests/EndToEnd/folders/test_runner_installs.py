@@ -167,7 +167,7 @@ class Leftovers(Site):
 @needs_root
 class UnderSystemd(Folder):
     def test_an_administrator_installs_it_for_the_runners_user_and_then_for_root(self):
-        (for_user, for_root), _ = blocks("docs/ci-runner.md", "Run it as a service")
+        (for_user, for_root), _ = blocks("docs/runners.md", "Run it as a service")
         machine = Machine(self.space, options=[f"--bind-ro={Path(leasehold()).resolve()}:/usr/local/bin/leasehold"])
         runner = GitHub(Path("/srv/ci"))
         machine.check("""set -e

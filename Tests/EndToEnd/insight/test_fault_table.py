@@ -21,7 +21,7 @@ from harness import REPOSITORY, Etcd, Node, Sidecar, Workspace, free_port, lease
 from preloads import days_ahead, faketime_library
 from privileges import WITHOUT_PRIVILEGES, needs_namespaces, on_own_disk
 from subscriber_kinds import Guide
-from task_pages import blocks, filled
+from task_pages import EARLIER, blocks, filled
 
 DAY = 86_400
 # A janitor expects the report of a new file for this long.
@@ -300,7 +300,7 @@ class Servers(Site):
             self.assertEqual("badjson", answer["code"])
         self.command(leasehold(), "set", "size=free=1MiB", "--cache", "c")
         yield
-        (report,), _ = blocks("docs/reference/subscriber.md", "Report your disk")
+        (report,), _ = blocks(EARLIER, "Report your disk")
         own = filled(report, {"blobs": "c", " . ": " /dev/shm "})
         self.background("reports", Guide.pasted(f"cd {self.space}; while sleep 1; do {own} done", self.server))
 

@@ -120,7 +120,7 @@ class EngineView(unittest.TestCase):
         page.wait("document.title.startsWith('(2)') && document.querySelector('#waiting').innerText === '2'", "the count")
 
     def test_the_proxy_of_the_manual_passes_only_the_decisions_of_its_own_page(self):
-        (add_user,), (locations,) = blocks("docs/reference/access.md", "Behind a reverse proxy")
+        (add_user,), (locations,) = blocks("docs/security.md", "Behind a reverse proxy")
         passwords = {"/etc/nginx/leasehold-page.passwords": self.space / "passwords"}
         run("bash", "-ec", filled(add_user, passwords | {"sudo usermod": "true", "sudo ": "", "passwd -6": "passwd -6 secret"}))
         # The site around it may let its own network in without a login.

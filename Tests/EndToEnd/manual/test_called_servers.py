@@ -132,7 +132,7 @@ class Site(unittest.TestCase):
             self.use(key)
         self.wait(lambda: self.use("used") or self.stored() <= {"used"}, lambda: f"the expiry among {self.stored()}")
         self.assertEqual({"used"}, self.stored())
-        self.wait(lambda: self.use("used") or re.match("0 .*server.sock; nothing waits", self.doctor()), self.doctor)
+        self.wait(lambda: self.use("used") or re.match("0 .*server.sock; no event waits", self.doctor()), self.doctor)
 
 
 class Examples:

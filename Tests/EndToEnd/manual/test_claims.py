@@ -7,15 +7,14 @@ from harness import REPOSITORY
 from task_pages import FENCED, fenced, quoted, quotes
 
 PAGES = sorted(f"docs/{path.name}" for path in REPOSITORY.glob("docs/*.md"))
+MANUAL = [page for page in REPOSITORY.glob("docs/**/*.md") if page.parent.name != "internals"]
+MAX_WORDS = 50_000
 PROGRAM = r"(sudo|leasehold|etcdctl|systemctl|apt-get|curl|podman|docker|export|(Config|Examples)/\S+) "
 PLACEHOLDER = r"\b[A-Z]{3,}\b"
 NOT_RUN = {
     "leasehold import --dry-run": "names a flag",
-    "leasehold import -": "names an argument",
     "leasehold clean --begin": "names a flag",
     "leasehold clean --end": "names a flag",
-    "etcdctl member remove": "names a command",
-    "etcdctl lease revoke": "names a command",
     "systemctl edit leasehold-node": "opens an editor",
     "apt-get install prometheus": "needs a network",
     "apt-get install redis-server": "needs a network",
@@ -41,9 +40,14 @@ class Claims(unittest.TestCase):
 
     def test_no_page_has_a_step_that_deletes_what_is_in_use(self):
         """The deletion of a registry's tag takes all tags of its image. An import counts the blobs of a server that lists twice."""
-        pages = [page for page in REPOSITORY.glob("docs/**/*.md") if page.name != "upgrading.md"]
-        self.assertEqual([], [page.name for page in pages if "skopeo delete" in page.read_text()])
-        self.assertRegex((REPOSITORY / "docs/operation.md").read_text(), r"Only if\s+your server has no list, \[import them\]")
+        self.assertEqual([], [page.name for page in MANUAL if "skopeo delete" in page.read_text()])
+        self.assertRegex((REPOSITORY / "docs/operation.md").read_text(), r"Only\s+if\s+your\s+server\s+has\s+no\s+list,\s+\[import")
+
+    def test_the_manual_can_be_read_in_an_afternoon(self):
+        self.assertLessEqual(sum(len(page.read_text().split()) for page in MANUAL), MAX_WORDS)
+
+    def test_no_page_edits_a_file_with_sed(self):
+        self.assertEqual([], [page.name for page in MANUAL if "sed -i" in page.read_text()])
 
     def test_a_block_without_a_language_has_no_commands(self):
         for page in PAGES:

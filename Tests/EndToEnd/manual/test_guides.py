@@ -7,11 +7,12 @@ import shlex
 import time
 import unittest
 
+import yaml
 from cache_clients import MadeUpBazel, MadeUpGradle, MadeUpNix
 from harness import REPOSITORY, Background, Workspace, needs_optimized_program, wait_until
 from object_store import rclone
 from privileges import needs_namespaces
-from task_pages import blocks, fenced, quoted
+from task_pages import EARLIER, blocks, fenced, quoted
 from test_bucket_logs import record
 from test_readme import another_shell, live, newcomer_shell
 
@@ -26,6 +27,23 @@ case "$1 $2" in
 esac
 LEASEHOLD_API=unix:cluster/$machine/api.sock exec /usr/bin/leasehold "$@"
 """
+
+
+def with_section(settings, block, path):
+    """The text of a config file in which the section at `path`, such as `sidecar.caches.blobs`, is that of the page's block."""
+    *parents, name = path.split(".")
+    whole = yaml.safe_load(settings)
+    place = whole
+    shown = yaml.safe_load(block)
+    for parent in parents:
+        if list(shown) != [parent]:
+            raise AssertionError(f"the block has more than {path}: {block}")
+        place = place[parent]
+        shown = shown[parent]
+    if list(shown) != [name]:
+        raise AssertionError(f"the block has more than {path}: {block}")
+    place[name] = shown[name]
+    return yaml.safe_dump(whole, sort_keys=False)
 
 
 class SiteInMachine:
@@ -79,9 +97,9 @@ class Guides(unittest.TestCase):
         return printed
 
     def open(self, page, *titles):
-        text = (REPOSITORY / "docs" / page).read_text()
+        text = (REPOSITORY / page).read_text()
         text = "".join(text.split(f"\n## {title}\n")[1].split("\n## ")[0] for title in titles)
-        self.blocks = re.findall(r"^```(bash|yaml|python)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+        self.blocks = re.findall(r"^```(bash|python)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
         self.addCleanup(lambda: self.assertEqual([], self.blocks, "the test has not followed these steps"))
 
     def take(self, kind):
@@ -96,6 +114,11 @@ class Guides(unittest.TestCase):
 
     def write(self, path, text):
         self.machine.check(f"printf %s {shlex.quote(text)} >{path}")
+
+    def edit(self, shown, path):
+        """Adds or replaces one section of the config file. `shown` has the page's only block of settings."""
+        (block,) = shown
+        self.write(SETTINGS, with_section(self.machine.check(f"cat {SETTINGS}"), block, path))
 
     def look(self, shows, seconds=20):
         """Repeats a step that changes nothing until it prints what a reader would see a moment later."""
@@ -128,7 +151,7 @@ class Guides(unittest.TestCase):
             wait_until(lambda: name in self.keys(cache), f"the entry of {name}")
 
     def test_folder(self):
-        self.open("watch.md", "Start watching", "Undo a deletion", "Keep it running", "A shared folder")
+        self.open("docs/folders.md", "Start watching", "Undo a deletion", "Keep it running", "A shared folder")
         self.shell.paste(self.take("bash"), until="watching /srv/ada/build-cache")
         second = another_shell(self.space, self.machine, "ada")
         self.assertIn("evicting", second.paste(self.take("bash")))
@@ -148,9 +171,10 @@ class Guides(unittest.TestCase):
         self.assertEqual(["test-cache/kept"], self.machine.check(
             "cd ~ada; find *-cache .local/state/leasehold .config/systemd -mindepth 1 ! -name user ! -name *.wants").split())
         self.follow()
+        self.edit(fenced("docs/folders.md", "A shared folder", "yaml"), "sidecar.caches.builds")
+        self.look(r"✓ +builds +subscriber +janitor")
         self.wait_for("show --cache builds", " 100GB")
         self.store("builds", "object")
-        self.look(r"✓ +builds +subscriber +janitor")
         self.ask("evict object --cache builds")
         wait_until(lambda: not self.files("builds"), "the deletion")
 
@@ -170,7 +194,7 @@ class Guides(unittest.TestCase):
         self.paste('leasehold watch "$odd" --uninstall; test -e "$odd/keep/old" -a ! -e "$odd/old"')
 
     def test_ci(self):
-        self.open("ci-job.md", "A job of one command")
+        self.open("docs/runners.md", "A job of one command")
         self.paste("ccache gcc -DOTHER -O2 -x c -c /usr/include/errno.h -o /tmp/other.o")
         self.assertRegex(self.follow(), r"ccache: deleted 0 of [1-9]")
 
@@ -197,7 +221,7 @@ class Guides(unittest.TestCase):
 
     def use_ci_engine(self, shell):
         """Returns what the last step prints."""
-        self.open("ci-engine.md", "Cancel a pipeline", "Wait for an approval", "Run one command at a time", "Dispatch tasks")
+        self.open("docs/ci-engine.md", "Cancel a pipeline", "Wait for an approval", "Run one command at a time", "Dispatch tasks")
         self.assertRegex(shell.paste(self.take("bash")), r"(?s)by ada: wrong branch.*ended with 143.*build-812 .* ada +wrong")
         self.assertRegex(shell.paste(self.take("bash")), r"(?s)deploy-813 .*Deploy 1.4 to production.*approved by ada.*deploying")
         tokens = [int(token) for token in re.findall(r"with the token (\d+)", shell.paste(self.take("bash")))]
@@ -208,8 +232,20 @@ class Guides(unittest.TestCase):
         shell.paste(quoted("docs/ci-engine.md", "^kill") + "; wait $(jobs -p); redis-cli flushall")
         return printed
 
+    def test_the_service_calls_the_handler_of_a_ci_engine(self):
+        self.open("docs/ci-engine.md", "Get calls for cancels and timeouts")
+        self.follow()
+        self.edit(fenced("docs/ci-engine.md", "Get calls for cancels and timeouts", "yaml"), "sidecar.callback")
+        self.machine.check("systemctl reload leasehold-node")
+        self.write("/tmp/handler.py", self.take("python"))
+        self.shell.paste("python3 /tmp/handler.py >/tmp/calls &")
+        self.addCleanup(self.shell.paste, "kill $!; wait $!")
+        self.wait_for("doctor", "calls /run/my-engine/engine.sock; no event waits")
+        self.ask("pipeline cancel build-7")
+        wait_until(lambda: "/pipeline-cancel build-7" in self.machine.check("cat /tmp/calls"), self.account)
+
     def test_failover(self):
-        self.open("failover.md", "Start the cluster", "Lose the leader")
+        self.open(EARLIER, "Start the cluster", "Lose the leader")
         start = self.take("bash")
         self.assertEqual(6, len(start.replace("\\\n", "").splitlines()))
         self.assertRegex(self.shell.paste(start), '"t":"pipeline-cancel".*build-812')
@@ -234,7 +270,7 @@ class Guides(unittest.TestCase):
         self.wait_for(f"doctor --api https://localhost:7379 {re.search('--cacert.*client.key', said)[0]}", "m3 is down; one more")
 
     def test_nginx(self):
-        self.open("nginx.md", "A cache with nginx", "Open it to other machines")
+        self.open("docs/nginx.md", "A cache with nginx", "Open it to other machines")
         self.follow()
         self.look(r"live .* ab/cd")
         self.assertIn("evicting", self.ask("evict ab/cd"))
@@ -245,6 +281,12 @@ class Guides(unittest.TestCase):
         self.machine.check("systemctl restart nginx")
         self.assertEqual("401", self.status("-T /etc/hostname 192.0.2.1:8081/cache/a"), "only `listen` was changed")
         self.machine.check(f"rm {OWN_SITE}")
+        (changes,) = fenced("docs/nginx.md", "Open it to other machines", "diff")
+        text = self.machine.check(f"cat {site}")
+        for old, new in re.findall(r"(?m)^-(.*\n)(?:\+(.*\n))?", changes):
+            self.assertIn(old, text)
+            text = text.replace(old, new)
+        self.write(site, text)
         password = re.search(r"http://ci:(\w+)@", self.follow())[1]
         for host in ("127.0.0.1", "192.0.2.1"):
             url = f"{host}:8080/cache/{host}/a"
@@ -254,6 +296,29 @@ class Guides(unittest.TestCase):
             self.assertEqual(["401", "401", "201", "200", "207", "401"], [self.status(request) for request in requests])
         self.machine.check("systemctl stop leasehold-node")
         self.assertIn("restored", self.ask("undo ab/cd"))
+
+    def test_a_separate_janitor(self):
+        site = "/etc/nginx/sites-available/leasehold"
+        # The janitor's unit gives the folder to nginx's user.
+        restore = self.machine.check(f"stat -c 'install -d -o %U -g %G -m %a %n' {CACHES}/ccache")
+        self.addCleanup(self.machine.check, f"""
+            systemctl disable --now leasehold-janitor@ccache
+            rm -r {CACHES}/ccache
+            {restore}
+            touch /etc/leasehold/janitor-ccache.off
+            gpasswd --delete www-data leasehold
+            cp /usr/share/leasehold/nginx-cache.conf {site}
+            systemctl restart nginx""")
+        self.open("docs/nginx.md", "A cache with nginx", "A separate janitor")
+        self.follow()
+        upload = self.take("bash")
+        self.edit(fenced("docs/nginx.md", "A separate janitor", "yaml"), "sidecar")
+        self.follow()
+        self.repeat(upload, r"live .* ab/cd")
+        self.wait_for("why ab/cd", "over syslog")
+        self.ask("evict ab/cd")
+        wait_until(lambda: not self.files("ccache"), lambda: f"the deletion ({self.account()})")
+        wait_until(lambda: "✗" not in self.ask("doctor"), self.account)
 
     def status(self, arguments):
         return self.machine.check(f"curl -s -o /dev/null -w %{{http_code}} {arguments}")
@@ -277,7 +342,7 @@ class Guides(unittest.TestCase):
         self.machine.check("find /srv/ccache -type f -exec touch -d '-30 days' {} +")
         everything = self.files("ccache", "/srv")
         build("used")
-        self.open("nginx.md", "A site that you have already")
+        self.open("docs/nginx.md", "A site that you have already")
         self.addCleanup(self.machine.run, "leasehold watch /srv/ccache --uninstall")
         # An entry outlives a shortened TTL by the window under which it was last used.
         block = self.take("bash").replace("--unit uploads", "--unit uploads --set window=200ms")
@@ -306,7 +371,8 @@ class Guides(unittest.TestCase):
             "/srv/rclone", "serve", "s3", "--addr", "127.0.0.1:9000", "--auth-key", "builder,secret", data)))
         wait_until(lambda: self.machine.run("curl -s 127.0.0.1:9000").returncode == 0, "the store", log=store.log)
         self.addCleanup(self.machine.run, "systemctl disable --now leasehold-bucket")
-        self.open("buckets.md", "Start a janitor")
+        self.open("docs/buckets.md", "Start a janitor")
+        self.edit(fenced("docs/buckets.md", "Start a janitor", "yaml"), "sidecar.caches.objects")
         self.follow()
         self.wait_for("show --cache objects", "policy late")
         self.follow()
@@ -324,10 +390,10 @@ class Guides(unittest.TestCase):
         bind = "import socket; socket.socket(socket.AF_UNIX).bind('cluster/m1/api.sock')"
         self.paste(f'rm -rf cluster; mkdir -p cluster/m1; python3 -c "{bind}"')
         self.addCleanup(self.paste, "rm -r cluster")
-        self.open("cache-server.md", "Add a cache")
+        self.open(EARLIER, "Add a cache", "Start the subscriber", "Report uploads and hits", "See an eviction")
         self.follow()
-        self.open("reference/subscriber.md", "Delete what is evicted", "Report uploads and hits", "See an eviction")
-        self.write("/srv/leasehold/subscriber.py", self.take("python"))
+        (script,) = fenced("docs/reference/events.md", "Delete what is evicted", "python")
+        self.write("/srv/leasehold/subscriber.py", script)
         second = another_shell(self.space, self.machine, "ada")
         second.paste(self.take("bash"), until="hello")
         self.assertNotRegex(self.shell.paste(self.take("bash")), "Error|curl:")
@@ -335,7 +401,7 @@ class Guides(unittest.TestCase):
         self.follow()
         self.look(r"(?sm)^0\s.*mine acknowledged")
         second.press("\x03")
-        self.wait_for("doctor", "mine is not connected; nothing waits")
+        self.wait_for("doctor", "mine is not connected; no event waits")
         self.follow()
         self.assertNotIn("mine", self.ask("ls --subscribers"))
 
@@ -343,12 +409,10 @@ class Guides(unittest.TestCase):
         self.machine.check("mkdir -p /srv/leasehold/Examples")
         self.write("/srv/leasehold/Examples/callback-server", (REPOSITORY / "Examples/callback-server").read_text())
         self.machine.check("chmod 755 /srv/leasehold/Examples/callback-server")
-        self.open("cache-server.md", "Add a cache", "Name your socket", "See an eviction")
+        self.open("docs/cache-server.md", "Add a cache", "See an eviction")
         self.follow()
+        self.edit(fenced("docs/cache-server.md", "Add a cache", "yaml"), "sidecar.caches.blobs")
         self.follow()
-        self.take("yaml")
-        (shown,) = fenced("docs/cache-server.md", "Name your socket", "yaml")
-        self.assertIn(shown.splitlines()[-1], self.machine.check(f"cat {SETTINGS}"))
         self.wait_for("doctor", "there is no such socket")
         second = another_shell(self.space, self.machine, "ada")
         second.paste(self.take("bash"), until="serving")
@@ -357,9 +421,9 @@ class Guides(unittest.TestCase):
         wait_until(lambda: self.keys("blobs") == {"ab/cd"}, "the report")
         self.follow()
         wait_until(lambda: not self.machine.check("ls /var/cache/my-cache"), lambda: f"the deletion ({self.ask('doctor')})")
-        self.look("calls /run/my-cache/callback.sock; nothing waits")
-        self.open("reference/servers.md", "Report your disk")
-        self.take("yaml")
+        (shown,) = fenced("docs/cache-server.md", "See an eviction", "")
+        self.look(" +".join(map(re.escape, shown.split())))
+        self.open("docs/reference/callbacks.md", "Report your disk")
         self.assertIn('"t":"ok"', self.follow())
         self.machine.check("chmod 600 /run/my-cache/callback.sock")
         self.wait_for("doctor", "no permission for that socket")
@@ -368,11 +432,20 @@ class Guides(unittest.TestCase):
             self.machine.check("systemctl reload leasehold-node")
             self.wait_for("doctor", f"unit hides {folder}")
 
+    def test_the_earlier_steps_for_a_callback_make_the_same_settings(self):
+        shipped = self.machine.check(f"cat {SETTINGS}")
+        self.open(EARLIER, "Add a cache", "Name your socket")
+        self.follow(2)
+        (block,) = fenced("docs/cache-server.md", "Add a cache", "yaml")
+        wanted = with_section(shipped, block, "sidecar.caches.blobs")
+        self.assertEqual(yaml.safe_load(wanted), yaml.safe_load(self.machine.check(f"cat {SETTINGS}")))
+        self.wait_for("doctor", "calls /run/my-cache/callback.sock")
+
     def test_dry_run(self):
         self.machine.check(f"""
             install -d -o leasehold -g leasehold -m 2770 {CACHES}/trial
             touch {CACHES}/trial/new && touch -d -30days {CACHES}/trial/old""")
-        self.open("operation.md", "Try it without deleting")
+        self.open(EARLIER, "Try it without deleting")
         self.follow()
         wait_until(lambda: "new" in self.keys("trial"), "the adoption")
         self.look(r"(?s)^(?!.*\bnew\b).*\bold\b")
@@ -383,7 +456,7 @@ class Guides(unittest.TestCase):
 
     def test_change_ttl(self):
         self.store("ccache", "object")
-        self.open("expiry.md", "Change the TTL")
+        self.open("docs/expiry.md", "Change the TTL")
         self.follow()
         self.machine.check(f"sed -i 's/ttl: 7d/ttl: 3d/' {SETTINGS} && systemctl reload leasehold-node")
         self.wait_for("show --json", '"ttl":"3d"')
@@ -396,16 +469,16 @@ class Guides(unittest.TestCase):
         self.assertRegex(self.paste(quoted("docs/expiry.md", "show KEY", {"KEY": "object"})), r"(?m)^age .*\nidle ")
 
     def test_pins(self):
-        self.open("expiry.md", "Pins")
+        self.open("docs/expiry.md", "Pins")
         self.look("It is pinned")
         self.assertEqual("release/*\n", self.ask("pin"))
 
     def test_health(self):
-        self.open("operation.md", "Health checks and logs")
+        self.open("docs/operation.md", "Health checks and logs")
         self.look('"health":"true"')
-        self.open("troubleshooting.md", "Ask the doctor")
+        self.open("docs/troubleshooting.md", "Ask the doctor")
         self.look(r"✓ +ccache +subscriber +janitor")
-        self.assertIn("✓  well", self.paste(quoted("docs/operation.md", "check-config", {"FILE": SETTINGS})))
+        self.assertIn("✓  the settings are valid", self.paste(quoted("docs/operation.md", "check-config", {"FILE": SETTINGS})))
 
     def test_web_page(self):
         remote = quoted("docs/operation.md", "^ssh ").partition(" HOST ")[2]
@@ -419,7 +492,7 @@ class Guides(unittest.TestCase):
         names = [f"object-{number:02}" for number in range(DISK_MEGABYTES - 2)]
         self.store("ccache", *names, kilobytes=1_024)
         self.store("ccache", "small", kilobytes=256)
-        self.open("space.md", "The disk is full")
+        self.open("docs/space.md", "The disk is full")
         self.assertIn("The new limit evicts", self.shell.paste(self.take("bash"), until="[y/N]"))
         self.assertIn("applies to all entries", self.shell.press("y\n"))
         # The files are fresh, so they go for half of the minimum.
@@ -436,7 +509,7 @@ class Guides(unittest.TestCase):
     def test_backup(self):
         self.store("ccache", "before")
         self.ask("pin before")
-        self.open("operation.md", "Backup and restore")
+        self.open("docs/operation.md", "Backup and restore")
         self.follow()
         self.store("ccache", "after")
         self.ask("unpin before")
@@ -450,8 +523,14 @@ class Guides(unittest.TestCase):
 
         self.machine.install("prometheus")
         self.addCleanup(self.machine.run, "systemctl stop prometheus")
-        self.open("operation.md", "Monitoring")
-        self.follow(2)
+        self.open("docs/operation.md", "Monitoring")
+        self.edit(fenced("docs/operation.md", "Monitoring", "yaml"), "listen-metrics-urls")
+        (items,) = fenced("docs/operation.md", "Monitoring", "yml")
+        prometheus = yaml.safe_load(self.machine.check("cat /etc/prometheus/prometheus.yml"))
+        for name, added in yaml.safe_load(items).items():
+            prometheus[name] = (prometheus[name] or []) + added
+        self.write("/etc/prometheus/prometheus.yml", yaml.safe_dump(prometheus))
+        self.follow()
         for metric in ("leasehold_cache_entries", "etcd_server_has_leader"):
             wait_until(lambda: metric in answer(f"query?query={metric}"), lambda: f"{metric} ({answer('targets')})", 60)
         self.assertIn("LeaseholdCacheDeaf", answer("rules"))
@@ -463,7 +542,7 @@ class Guides(unittest.TestCase):
         self.shell.paste("pushd $(mktemp -d)")
         self.addCleanup(self.shell.paste, "popd")
         self.addCleanup(self.machine.check, f"rm {SETTINGS}")
-        self.open("install.md", "Give the service TLS")
+        self.open("docs/install.md", "Give the service TLS")
         said = self.follow()
         self.assertIn("keeps its name, its entries and the settings", said)
         self.assertIn(self.blocks[-1][1].strip(), said)
@@ -481,7 +560,7 @@ class Guides(unittest.TestCase):
             "openssl s_client -connect localhost:7379 </dev/null | openssl x509 -checkend 330000000").returncode == 0,
             "the renewal")
         self.assertNotRegex(self.ask("doctor"), "[✗!] +certificate")
-        self.open("operation.md", "Backup and restore")
+        self.open("docs/operation.md", "Backup and restore")
         self.machine.check("rm -rf /var/lib/leasehold.old")
         self.follow(2)
         self.assertEqual({"earlier", "remote", "local"}, self.keys("blobs"))

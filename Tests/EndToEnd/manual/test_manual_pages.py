@@ -31,8 +31,11 @@ class ManualPages(unittest.TestCase):
         self.assertGreater(len(listed), 15)
         self.assertEqual({"leasehold.1", *(f"leasehold-{name}.1" for name in listed)}, {page.name for page in self.pages})
 
-    def test_help_begins_with_the_commands_of_the_sidecar_and_the_settings_of_caches(self):
-        self.assertRegex(run(leasehold(), "--help").stdout, r"(?s)^(?:(?!SUBCOMMANDS).)*SIDECAR SUBCOMMANDS:\n  node ")
+    def test_help_begins_with_ten_commands_and_the_settings_of_caches(self):
+        first, *others = run(leasehold(), "--help").stdout.split("SUBCOMMANDS:\n")[1:]
+        self.assertEqual(["node", "hit", "ls", "why", "set", "pin", "evict", "doctor", "open", "watch"],
+                         re.findall(r"(?m)^  (\S+)", first))
+        self.assertNotRegex("".join([first, *others]), r"(?m)^   ", "each command has one line")
         for command in ("node", "sidecar"):
             text = run(leasehold(), "help", command).stdout
             self.assertEqual(text, run(leasehold(), command, "--help").stdout)

@@ -1,4 +1,4 @@
-"""The subscriber that docs/reference/subscriber.md prints, run word for word."""
+"""The subscriber that docs/reference/events.md prints, run word for word."""
 
 import contextlib
 import signal
@@ -20,7 +20,7 @@ class OwnSubscriber(unittest.TestCase):
         node = space.own(Node(space, None, tls=False, caches=["c:ttl=1h"]).start())
         store = sqlite3.connect(space / "blobs.db", timeout=60, isolation_level=None)
         self.addCleanup(store.close)
-        (script,) = fenced("docs/reference/subscriber.md", "Delete what is evicted", "python")
+        (script,) = fenced("docs/reference/events.md", "Delete what is evicted", "python")
         subscriber = space.own(Background(
             space, "subscriber", [sys.executable, "-c", script, node.events_path, "c", space / "blobs.db"]))
 

@@ -41,11 +41,6 @@ class PageHandlers(Oracle, unittest.TestCase):
         self.server.start()
         self.wait(lambda: "/blobs has failed" in self.ask("doctor").stdout, lambda: f"the note in {self.ask('doctor').stdout}")
 
-    def test_the_readme_shows_the_handler_with_its_list(self):
-        (shown,) = fenced("README.md", "Hits and callbacks", "python")
-        self.assertIn(shown, page_handlers.handler())
-        self.assertIn("do_GET", shown)
-
 
 class Changed(unittest.TestCase):
     def setUp(self):

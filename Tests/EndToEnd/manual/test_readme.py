@@ -26,7 +26,7 @@ def newcomer_shell(space, user, options=()):
     program = Path(leasehold()).resolve()
     machine = Machine(space, options=[f"--bind-ro={REPOSITORY}:/original", f"--bind-ro={program}:/program", *options])
     machine.check("""
-        mkdir -p /srv/leasehold && cp -r /original/{Config,Examples} /srv/leasehold
+        mkdir -p /srv/leasehold && cp -r /original/{Config,Examples,docs,*.md} /srv/leasehold
         if getent passwd ada >/dev/null; then userdel ada; fi    # the copy has this machine's users
         useradd --no-log-init --create-home --home-dir /srv/ada --shell /bin/bash ada
         echo 'ada ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/ada

@@ -2,12 +2,15 @@
 
 import hashlib
 import re
+import shlex
+import shutil
+import textwrap
 import unittest
 
 from folder_site import Folder
-from harness import SOAK, leasehold, patient, wait_until
+from harness import REPOSITORY, SOAK, leasehold, patient, wait_until
 from privileges import require_namespaces
-from task_pages import blocks, quoted
+from task_pages import EARLIER, blocks, fenced, filled, quoted
 from test_folder_service import ALONE
 
 PASTES = 20 if SOAK else 1
@@ -30,7 +33,7 @@ def until(command, shown):
 
 
 def start_of_node():
-    (example, _), _ = blocks("README.md", "Hits and callbacks")
+    (example,), _ = blocks("README.md", "Start it with TLS")
     return "".join(example.splitlines(keepends=True)[:2])
 
 
@@ -58,17 +61,39 @@ class Outputs(Folder):
     def example_in_help(self, command):
         return "".join(re.findall(r"(?m)^  ((?:leasehold|curl) .*\n)", self.typed(f"{command} --help").split("USAGE:")[0]))
 
-    def test_the_first_example_shows_an_expiry_and_leaves_no_subscriber(self):
-        (example, hit), (callback,) = blocks("README.md", "Hits and callbacks")
-        self.assertEqual(example, self.example_in_help("COLUMNS=50 leasehold"))
-        self.assertLessEqual(len(example.splitlines()), 6)
-        after = "leasehold ls --subscribers --json; leasehold show ab/cd"
+    def test_the_first_example_shows_a_callback_and_leaves_nothing_in_the_checkout(self):
+        (prepare, example, stop), (shown,) = blocks("README.md", "See a callback")
+        self.assertIn(textwrap.indent(example, "  "), self.typed("COLUMNS=50 leasehold --help").split("USAGE:")[0])
+        checkout = self.folder(self.home / "checkout/Examples")
+        shutil.copy(REPOSITORY / "Examples/callback-server", checkout)
+        # A busy machine needs longer from one read to the next.
+        example = filled(example, {"ttl=5s": "ttl=15s", "{1..12}": "{1..30}"})
+        printed = self.typed(f"cd checkout\n{prepare}{example}{stop}")
+        # The server may report its uploads before the node has started.
+        self.assert_shown(shown, re.sub(r"(?m)^default.etcd/api.sock: .*trying again\n", "", printed))
+        self.assertEqual("checkout/Examples/callback-server\n", self.typed("find checkout ! -type d"))
+
+    def test_the_start_with_tls(self):
+        (example,), _ = blocks("README.md", "Start it with TLS")
+        self.assertRegex(self.typed(f"{STOP_JOBS}{example}leasehold show ab/cd"), r"(?m)^ttl +7d$")
+
+    def test_a_node_without_the_package_takes_another_cache_at_sighup(self):
+        (settings,) = fenced("docs/install.md", "Run it without the package", "yaml")
+        (start,), _ = blocks("docs/install.md", "Run it without the package")
+        (teams,) = fenced("docs/space.md", "A quota for each team", "yaml")
+        self.typed("\n".join([
+            STOP_JOBS, f"printf %s {shlex.quote(settings)} >leasehold.yaml", start, until("leasehold ls", "ab/cd"),
+            "test -S default.etcd/api.sock -a -S default.etcd/events.sock",
+            f"printf %s {shlex.quote(teams.partition('caches:')[2])} >>leasehold.yaml; kill -HUP $!",
+            until("leasehold show --cache web", "200GB")]))
+
+    def test_the_earlier_example_shows_an_expiry_and_leaves_no_subscriber(self):
+        (example,), (callback,) = blocks(EARLIER, "Fetch the events")
         for _ in range(PASTES):
-            printed = self.typed(f"rm -rf cluster\n{STOP_JOBS}{example}echo ====\n{hit}echo ====\n{after}")
-            shown, _, left = printed.split("====\n")
+            printed = self.typed(f"rm -rf cluster\n{STOP_JOBS}{example}echo ====\nleasehold ls --subscribers --json")
+            shown, left = printed.split("====\n")
             self.assertIn(example.splitlines()[1].partition(" >")[0], shown)
             self.assert_shown(callback, shown[shown.index("registered\n"):])
-            self.assertRegex(left, r"(?m)^ttl +7d$")
             self.assertNotIn('"me"', left)
 
     def test_the_example_of_the_node(self):
@@ -85,10 +110,10 @@ class Outputs(Folder):
         self.assertRegex(printed, r"(?ms)It is pinned.*^ttl +2d$")
 
     def test_etcdctl(self):
-        (look,), (leases,) = blocks("docs/cluster.md", "Look at the leases with etcdctl")
+        (look,), (leases,) = blocks("docs/reference/etcd.md", "Look at the leases with etcdctl")
         # A busy machine needs longer from one command to the next.
         look = look.replace('"5s"', '"15s"').replace("timeout 10", "timeout 30")
-        keys = quoted("docs/cluster.md", "etcdctl get")
+        keys = quoted("docs/reference/etcd.md", "etcdctl get")
         printed = self.typed(f"{STOP_JOBS}{start_of_node()}leasehold ls\necho ====\n{look}echo ====\n{keys}")
         _, shown, listed = printed.split("====\n")
         self.assert_shown(leases, shown)
@@ -113,8 +138,8 @@ class Outputs(Folder):
 
     def test_cluster(self):
         (start, doctor), _ = blocks("docs/cluster.md", "Form it")
-        (attach, hit), _ = blocks("docs/attached-machines.md", "Start its sidecar")
-        (runners,), _ = blocks("docs/attached-machines.md", "Runners that come and go")
+        (attach, hit), _ = blocks("docs/cluster.md", "Attach a machine")
+        (runners,), _ = blocks("docs/cluster.md", "Runners that come and go")
         (role,), _ = blocks("docs/security.md", "Certificates with a role")
         (revoke,), _ = blocks("docs/security.md", "Shut out a machine")
         printed = self.typed("\n".join([
@@ -128,12 +153,11 @@ class Outputs(Folder):
         self.assertIn("ca.crl", self.typed(quoted("docs/troubleshooting.md", "pki revoke")))
 
     def test_watch(self):
-        (start, look), (shown,) = blocks("README.md", "Without writing a server")
+        (start,), _ = blocks("README.md", "Without writing a server")
         prepare, watch = start.splitlines()
         watching = self.background("sh", "-ec", f"{prepare}\nexec {watch}")
         wait_until(lambda: "watching /" in watching.text(), "the start", log=watching.log)
-        wait_until(lambda: "object" in self.typed(look), "the lease", log=watching.log)
-        self.assert_shown(shown, self.typed(look))
+        wait_until(lambda: re.search(r"(?m)^live .* 6 B +object$", self.typed("leasehold ls")), "the lease", log=watching.log)
 
     def test_clean(self):
         caches = self.home / ".cache"
@@ -142,9 +166,9 @@ class Outputs(Folder):
         for megabytes, days in (9, 45), (4, 40), (6, 0):
             digest = hashlib.sha256(bytes(days)).hexdigest()
             self.write([f"go-build/{digest[:2]}/{digest}-d"], megabytes << 20, age=days * DAY_SECONDS, root=caches)
-        (commands,), (shown, *_) = blocks("docs/clean.md", "Find your caches")
+        (commands,), (shown, *_) = blocks("docs/folders.md", "Find your caches")
         self.assert_shown(shown, self.typed(commands))
-        (delete,), _ = blocks("docs/clean.md", "Delete")
+        (delete,), _ = blocks("docs/folders.md", "Delete")
         self.assertIn("deleted 2 of 3 entries", self.typed(delete))
 
 

@@ -88,7 +88,7 @@ class Shipped:
 
 class OfTheGuide(Shipped, unittest.TestCase):
     def command(self, cache):
-        (script,) = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs/reference/subscriber.md").read_text(), re.DOTALL)
+        (script,) = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs/reference/events.md").read_text(), re.DOTALL)
         return ["-c", script, self.node.events_path, cache, self.space / "blobs.db"]
 
     def database(self):

@@ -1,4 +1,4 @@
-"""`leasehold sidecar --user` on a cluster with authentication: the permissions listed in docs/reference/on-etcd.md suffice for all
+"""`leasehold sidecar --user` on a cluster with authentication: the permissions listed in docs/reference/etcd.md suffice for all
 of its work."""
 
 import base64

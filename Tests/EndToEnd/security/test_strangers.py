@@ -11,7 +11,7 @@ import test_store_choice
 import yaml
 from harness import READY, REPOSITORY, leasehold, run, wait_until
 from shipped import CONFIG, image_instructions, reported
-from task_pages import FENCED, filled, quoted
+from task_pages import EARLIER, FENCED, fenced, filled, quoted, section
 
 KEY = "private-key-name"
 AS_NOBODY = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
@@ -20,8 +20,8 @@ PREPARATION = re.compile(r"(?m)^(?:leasehold (?:pki (?:init|issue)|cluster (?:in
 SETTINGS = "/etc/leasehold/leasehold.yaml"
 
 
-def blocks_with_starts(page):
-    blocks = [block.replace("\\\n", " ") for _, block in FENCED.findall((REPOSITORY / page).read_text())]
+def blocks_with_starts(page, title=""):
+    blocks = [block.replace("\\\n", " ") for _, block in FENCED.findall(section(page, title))]
     return [block for block in blocks if START.search(block)]
 
 
@@ -83,8 +83,8 @@ class OwnMachine(test_store_choice.Machine):
 
 
 class Strangers(OwnMachine):
-    def follow(self, page):
-        for block in blocks_with_starts(page):
+    def follow(self, page, title=""):
+        for block in blocks_with_starts(page, title):
             self.shell("\n".join(PREPARATION.findall(block)))
             self.serve(*starts(block))
 
@@ -130,17 +130,22 @@ class Pages(Strangers):
         self.follow("README.md")
         self.assert_closed("blobs")
 
+    def test_a_node_without_the_package(self):
+        (settings,) = fenced("docs/install.md", "Run it without the package", "yaml")
+        self.shell(f"printf %s {shlex.quote(settings)} >leasehold.yaml")
+        self.follow("docs/install.md")
+        self.assert_closed("blobs")
+
     def test_the_token(self):
         self.follow("docs/security.md")
         self.assert_closed("blobs")
 
     def test_a_cluster_with_an_attached_machine(self):
         self.follow("docs/cluster.md")
-        self.follow("docs/attached-machines.md")
         self.assert_closed("blobs")
 
     def test_failover(self):
-        self.follow("docs/failover.md")
+        self.follow(EARLIER, "Start the cluster")
         self.assert_closed("blobs")
 
     def test_ci_engine(self):
@@ -148,7 +153,7 @@ class Pages(Strangers):
         self.assert_closed(None)
 
     def test_flags(self):
-        (block,) = blocks_with_starts("docs/reference/flags.md")
+        (block,) = blocks_with_starts("docs/reference/settings.md")
         self.shell(f"""
             cp {CONFIG}/node.yaml .
             leasehold pki init --dir /etc/leasehold/pki
@@ -161,15 +166,15 @@ class Pages(Strangers):
     def test_sidecars_with_flags(self):
         self.shell("leasehold cluster init localhost --cache bazel; cp cluster/client/* .")
         self.serve(["node", "--config-file=cluster/m1/leasehold.yaml"])
-        for page in ("docs/reference/members.md", "docs/reference/on-etcd.md"):
-            (block,) = blocks_with_starts(page)
+        for page, title in (EARLIER, "Attach with flags"), ("docs/reference/etcd.md", "The sidecar on an existing etcd"):
+            (block,) = blocks_with_starts(page, title)
             self.serve(*starts(re.sub(r"https://a:\S+", "https://localhost:2379", block)))
             self.assert_closed("bazel")
             self.servers.pop().stop()
 
     def test_the_nodes_that_replace_an_etcd_open_only_the_port_that_the_page_names(self):
         """This also shows that the stranger gets in where nothing keeps it out."""
-        for block in blocks_with_starts("docs/reference/etcd-compatibility.md"):
+        for block in blocks_with_starts("docs/reference/etcd.md", "From etcd and back"):
             self.serve(*starts(block))
             port = re.search(r"--listen-client-urls http://127.0.0.1:(\d+)", block)[1]
             self.assertEqual({port: {"plain": True, "allowed": ["/v3/kv/range", "/v3/kv/put"]}}, self.attempts(None))

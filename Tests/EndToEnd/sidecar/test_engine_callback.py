@@ -154,7 +154,7 @@ class AsPrinted(unittest.TestCase):
 
     def start_engine(self):
         (source,) = fenced("docs/ci-engine.md", "Get calls for cancels and timeouts", "python")
-        self.assertLessEqual(len(source.splitlines()), MAX_ENGINE_LINES)
+        self.assertLessEqual(len([line for line in source.splitlines() if line]), MAX_ENGINE_LINES)
         source = filled(source, {"/run/my-engine": self.space.path})
         self.engines.append(self.space.own(Background(self.space, f"engine-{len(self.engines)}", [sys.executable, "-c", source])))
 

@@ -13,7 +13,7 @@ import yaml
 from cache_clients import Ccache
 from called_server import CalledServer, listing
 from harness import Background, Node, Workspace, free_port, leasehold, listens, run, wait_until
-from task_pages import fenced, filled
+from task_pages import fenced, filled, quoted
 from terminal import at_terminal
 
 DAY_SECONDS = 86_400
@@ -77,7 +77,7 @@ class Site(unittest.TestCase):
 
 class DryRun(Site):
     def test_nothing_is_deleted_and_afterwards_only_what_is_due(self):
-        (block,) = fenced("docs/reference/servers.md", "Try it without deleting", "yaml")
+        (block,) = fenced("docs/cache-server.md", "Try it without deleting", "yaml")
         sidecar = yaml.safe_load(filled(block, {"/run/my-cache/callback.sock": self.socket, "100GB": "2KB"}))["sidecar"]
         self.node.write(sidecar).start()
         self.serve({f"old{number}": 1 for number in range(5)})
@@ -85,7 +85,7 @@ class DryRun(Site):
         self.node.call("POST", "/v1/caches/blobs/entries", [{"key": key, "ttl": "1s"} for key in ("expired", "rescued")])
         self.hit("old0")
         self.expect_doctor("is a dry run, and calls for no eviction; 2 evictions wait")
-        self.assertRegex(self.command("leasehold", "dry-run")[1], "size old")
+        self.assertRegex(self.command(*quoted("docs/cache-server.md", "^leasehold dry-run").split())[1], "size old")
         self.node.stop()
         self.node.start()
         self.node.call("PUT", "/v1/caches/blobs/entries/rescued", {"ttl": "1d"})
@@ -109,7 +109,7 @@ class Lists(Site):
 
     def test_old_blobs_need_consent_and_are_deleted_once_the_socket_is_named(self):
         self.serve({"ab/old": 30, "ab/new": 2})
-        (block,) = fenced("docs/reference/servers.md", "Import the blobs that you have", "bash")
+        (block,) = fenced("docs/cache-server.md", "Import the blobs that you have", "bash")
         line = filled(block.strip(), {"/run/my-cache/callback.sock": self.socket})
         code, said = self.command("sh", "-c", line)
         self.assertEqual(1, code)
@@ -232,8 +232,8 @@ class UnchangedServer(Site):
         wait_until(lambda: listens(port), "WsgiDAV's start", log=server.log)
         (folder / "ancient").write_text("x")
         os.utime(folder / "ancient", (time.time() - 30 * DAY_SECONDS,) * 2)
-        (settings,) = fenced("docs/reference/servers.md", "A server that you cannot change", "yaml")
-        adoption, janitor = fenced("docs/reference/servers.md", "A server that you cannot change", "bash")
+        (settings,) = fenced("docs/cache-server.md", "A server that you cannot change", "yaml")
+        adoption, janitor = fenced("docs/cache-server.md", "A server that you cannot change", "bash")
         self.node.write(yaml.safe_load(filled(settings, {"/var/log/wsgidav.log": server.log}))["sidecar"]).start()
         self.assertEqual(0, self.command("sh", "-c", filled(adoption.strip(), {"/srv/dav/ccache": folder}) + " --yes")[0])
         events = f" --events {shlex.quote(str(self.node.events_path))}"

@@ -117,7 +117,7 @@ class FirstSteps(unittest.TestCase):
         self.assertEqual("2h", self.node.entry("ccache", "pr/41.tgz")["ttl"])
 
     def test_a_quota_for_each_team(self):
-        (recipe,) = fenced("docs/expiry.md", "A quota for each team", "yaml")
+        (recipe,) = fenced("docs/space.md", "A quota for each team", "yaml")
         node = self.node = self.space.own(Node(self.space, None, tls=False, caches=["web"]))
         self.cache = "web"
         (self.space / "node.yaml").write_text(

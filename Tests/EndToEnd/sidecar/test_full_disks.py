@@ -15,7 +15,6 @@ from privileges import needs_namespaces
 from task_pages import fenced, filled
 
 POLICY = "ttl=7d,size=free=15%"
-PAGE = "docs/reference/servers.md"
 FULL_BLOBS = int(DISK_BLOBS * 0.84)
 
 
@@ -214,7 +213,7 @@ class Replicas(Site):
         return Store(self.space, self.space.own(sidecar).start(), socket, folder)
 
     def start_with_one_store(self, second_measures=True):
-        members, attached = fenced(PAGE, "Replicas", "yaml")[:2]
+        members, attached = fenced("docs/cache-server.md", "Replicas", "yaml")[:2]
         self.start_node(members)
         self.folder = volume(self.space, "disk")
         seed(self.folder, FULL_BLOBS)
@@ -253,7 +252,7 @@ class ReplicasOfWhichOneMeasures(Replicas):
 @needs_namespaces
 class ReplicasWithAStoreEach(Replicas):
     def test_a_full_disk_costs_the_other_nothing(self):
-        members, attached = fenced(PAGE, "Replicas", "yaml")[2:]
+        members, attached = fenced("docs/cache-server.md", "Replicas", "yaml")[2:]
         self.start_node(members)
         stores = {}
         for name in ("east", "west"):

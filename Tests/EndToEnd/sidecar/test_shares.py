@@ -189,7 +189,7 @@ class SecureShares(unittest.TestCase):
 
 
 class Splitting(unittest.TestCase):
-    """The steps in docs/reference/sizing.md by which a cache gets twice as many nodes, while half of its entries are in use."""
+    """The manual's steps by which a cache gets twice as many nodes, while half of its entries are in use."""
 
     def test_no_use_is_lost_when_shares_are_halved(self):
         for ttl in (5, 10, 20, 40, 80):

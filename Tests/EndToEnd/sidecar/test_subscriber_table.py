@@ -10,7 +10,7 @@ from harness import Background, free_port, listens, run
 from privileges import needs_namespaces
 from subscriber_kinds import DISK_BYTES, OLD_SECONDS, ExecJanitor, FileServer, Guide, Handler, Kind, RedisConsumer
 from subscriber_rows import POLICY, Rows, SideBySideRows, names
-from task_pages import fenced, filled
+from task_pages import EARLIER, fenced, filled
 
 
 class OfTheGuide(Rows, unittest.TestCase):
@@ -29,7 +29,7 @@ class OfTheGuide(Rows, unittest.TestCase):
     def test_the_pages_report_of_an_upload_named_dot_dot_changes_no_policy(self):
         self.begin()
         keys = self.seed(names("k", 20))
-        (reports,) = fenced(Guide.PAGE, "Report uploads and hits", "bash")
+        (reports,) = fenced(EARLIER, "Report uploads and hits", "bash")
         done = run("env", "-C", self.server.folder, *Guide.pasted(filled(reports, {"ab/cd": "..", "4096": 12}), self.node))
         self.expect([*keys, ".."])
         self.assertEqual(0, done.returncode, done.stderr)
@@ -37,7 +37,7 @@ class OfTheGuide(Rows, unittest.TestCase):
     def test_the_pages_disk_report_counts_the_free_pages_of_the_database(self):
         self.begin()
         self.seed(names("k", 100), size=80_000)
-        (report,) = fenced(Guide.PAGE, "Report your disk", "bash")
+        (report,) = fenced(EARLIER, "Report your disk", "bash")
         # The file does not shrink, so the disk stays as it is.
         commands = f"df() {{ echo 1300000 10000000; }}; while sleep 0.5; do {report} done"
         self.space.own(Background(self.space, "reports", Guide.pasted(commands, self.node), cwd=self.server.folder))

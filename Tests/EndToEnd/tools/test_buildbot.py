@@ -43,7 +43,7 @@ class Buildbot(Folder):
             buildbot create-master master; buildbot-worker create-worker c 127.0.0.1:{worker_port} w secret""")
         (self.space / "master/master.cfg").write_text(
             MASTER.format(source=self.space / "source", projects=PROJECTS, worker_port=worker_port, web_port=web_port))
-        flags = re.search(r"`(--unit marker=[^`]*)`", (REPOSITORY / "docs/ci-runner.md").read_text())[1].split()
+        flags = re.search(r"`(--unit marker=[^`]*)`", (REPOSITORY / "docs/runners.md").read_text())[1].split()
         # The disk turns over in half a minute, so `hold` is shortened in proportion.
         # A build writes 15 MiB at once, and docs/space.md asks for a minimum of twice that.
         self.watch(*flags, "--min-free=40%", ttl="7d", grace="2m", hold="6s")

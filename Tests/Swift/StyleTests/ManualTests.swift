@@ -6,6 +6,8 @@ import Testing
 struct ManualTests {
   static let pages = SourceTree.texts.filter { $0.path.hasSuffix(".md") }
 
+  static let internals = pages.map(\.path).filter { $0.hasPrefix("Sources/") || $0 == "docs/internals/tuning.md" }
+
   private static func page(_ path: String) throws -> SourceTree.File {
     try #require(pages.first { $0.path == path }, "there is a \(path)")
   }
@@ -78,7 +80,7 @@ struct ManualTests {
     #expect(commands.isSuperset(of: ["Examples/quickstart", "Tests/run"]))
   }
 
-  @Test("Types that the internals name are in the code", arguments: ["Sources/README.md", "docs/internals/tuning.md"])
+  @Test("Types that the internals name are in the code", arguments: internals)
   func types(path: String) throws {
     let page = try Self.page(path)
     let sources = SourceTree.swift
@@ -123,7 +125,7 @@ struct ManualTests {
 
   @Test("Only the table of formats names commits")
   func commits() {
-    for page in Self.pages where page.path.hasPrefix("docs/") && page.path != "docs/formats.md" {
+    for page in Self.pages where page.path.hasPrefix("docs/") && page.path != "docs/internals/formats.md" {
       #expect(!page.text.contains(/`(?=[0-9]*[a-f])(?=[a-f]*[0-9])[0-9a-f]{7,8}`/), "\(page.path)")
     }
   }

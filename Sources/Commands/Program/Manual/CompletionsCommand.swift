@@ -8,7 +8,7 @@ struct CompletionsCommand: ParsableCommand {
   enum Shell: String, CaseIterable, ExpressibleByArgument { case bash, zsh, fish }
 
   static let configuration = CommandConfiguration(
-    commandName: "completions", abstract: "Print a script with which a shell completes commands and options.",
+    commandName: "completions", abstract: "Print a script for your shell's completion.",
     discussion: """
       bash: `source <(leasehold completions bash)` in ~/.bashrc.
       zsh: `source <(leasehold completions zsh)` in ~/.zshrc, after `compinit`.

@@ -17,7 +17,7 @@ import ToolProfiles
 /// `leasehold interface`: names that programs rely on, and that are not shown elsewhere in a machine-readable form.
 /// Each line has the name of a list, a tab, the item, and its promised properties, each after two spaces.
 ///
-/// `Tests/Interface/run` compares them with those of releases: see docs/reference/promises.md.
+/// `Tests/Interface/run` compares them with those of releases: see docs/upgrading.md.
 /// `Tests/Interface/run --pages` generates the tables of the manual from them.
 struct InterfaceCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Compares the memory that a node needs for its entries with the limit of its cgroup. `sizing.md` names the same figures.
+/// Compares the memory that a node needs for its entries with the limit of its cgroup. docs/operation.md names the same figures.
 package struct MemoryNeed {
   private static let baseBytes: Int64 = 64 << 20
   private static let restingBytesPerEntry: Int64 = 500
