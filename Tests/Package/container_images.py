@@ -54,7 +54,8 @@ def wait_for_success(engine, command):
 
 def build_own_image(engine):
     engine.shell("sh", "-c", f"tar -c -C {slim_debian()} . | {engine.name} import - {BASE}")
-    output("cp", "-r", REPOSITORY / "Config", REPOSITORY / "Examples", engine.space.path)
+    parts = [REPOSITORY / "Config", REPOSITORY / "Examples", REPOSITORY / "docs", *REPOSITORY.glob("*.md")]
+    output("cp", "-r", *parts, engine.space.path)
     (commands,), _ = blocks("docs/containers.md", "Build the image")
     package, build = commands.splitlines()
     # The engine's namespaces hide the list of installed packages.
