@@ -59,7 +59,7 @@ struct HearingDiagnosis {
       .note, cache.name, .hearing,
       "the sidecar \(name) is not attached, so the uses that are reported to it are missing",
       remedy: "entries do not expire until it is back, for a day at most; \(removal)"
-        + "no event waits for a sidecar with --temporary")
+        + "nothing waits for a sidecar with --temporary")
   }
 
   // MARK: Without a fault
